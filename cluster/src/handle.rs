@@ -13,15 +13,15 @@ use crate::backup::SnapshotError;
 use crate::error::{ProposeError, RaiseError, ReadIndexError};
 use crate::membership::{MembershipChanged, MembershipError, MembershipOrder, MembershipView};
 use crate::node::membership::membership_view;
-use crate::node::membership::order::{Order, Request};
+use crate::node::membership::request::{Operation, Request};
 use crate::node::parts::Parts;
+use crate::node::peer_query::{MemberAnswer, Respondent};
 use crate::node::read::view::read;
 use crate::node::status;
-use crate::node::survey::{MemberAnswer, Respondent};
 use crate::node::watching::watchdog;
 use crate::node::write::fairness::WriteCounts;
 use crate::store::tap::Tap;
-use crate::store::tap_notes::KeyDepth;
+use crate::store::tap_changes::KeyDepth;
 
 pub use crate::node::watching::checks::NodeHealth;
 pub use crate::request::{Committed, Consistency};
@@ -240,7 +240,7 @@ impl Handle {
         expected: Option<u64>,
         timeout: Duration,
     ) -> Result<MembershipChanged, MembershipError> {
-        let request = Request { order: Order::Asked(order), actor, expected };
+        let request = Request { order: Operation::Asked(order), actor, expected };
         self.parts.orders().change_members(request, timeout).await
     }
 

@@ -73,8 +73,8 @@ pub use membership::{
     Departure, Founders, MembershipChanged, MembershipConfig, MembershipError, MembershipOrder,
     MembershipView,
 };
-pub use node::survey::{MemberAnswer, Respondent};
+pub use node::peer_query::{MemberAnswer, Respondent};
 pub use node::{Node, WriteCounts};
 pub use store::tap::Tap;
-pub use store::tap_notes::{KeyDepth, Touched};
+pub use store::tap_changes::{KeyDepth, Touched};
 pub use transport::tls::check as check_peer_tls;

@@ -42,9 +42,9 @@ impl fmt::Display for LogCommand {
 
 /// The result of `apply`, returned to the proposer. Blank and membership entries have none.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer(pub Option<Applied>);
+pub(crate) struct ApplyResult(pub Option<Applied>);
 
-impl Answer {
+impl ApplyResult {
     /// Returns the outcome, and the index of the entry that produced it.
     pub(crate) fn into_outcome(self) -> Option<(Outcome, u64)> {
         self.0.map(|applied| (applied.outcome, applied.index))
@@ -55,7 +55,7 @@ openraft::declare_raft_types!(
     /// The cluster's Raft types.
     pub(crate) TypeConfig:
         D = LogCommand,
-        R = Answer,
+        R = ApplyResult,
         NodeId = u64,
         Node = Member,
         Term = u64,
@@ -76,17 +76,17 @@ pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Type
 
 /// A node's term and last durable entry, either currently or as of a vote or ack that it sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Promise {
+pub(crate) struct PersistedAck {
     /// The term of the node's vote.
     pub(crate) term: u64,
     /// The last entry in its log; `None` if only the vote is known.
     pub(crate) acknowledged: Option<LogId>,
 }
 
-impl Promise {
+impl PersistedAck {
     /// Whether a node whose current state is `now` has lost this vote or ack. The log may be shorter in a later
     /// term, because that term's leader may have truncated entries that were never committed.
-    pub(crate) fn is_forgotten(&self, now: &Promise) -> bool {
+    pub(crate) fn is_forgotten(&self, now: &PersistedAck) -> bool {
         now.term < self.term || now.term == self.term && now.acknowledged < self.acknowledged
     }
 }

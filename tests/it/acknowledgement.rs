@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::api::{Api, Written};
+use crate::support::api::{Api, WriteOutcome};
 use crate::support::cluster::Cluster;
 use crate::support::random::Random;
 use crate::support::trace::{self, Trace, marker};
@@ -114,7 +114,7 @@ impl Traced {
                     // split.
                     let text = format!("{0} and again {0}", marker(number));
                     let body = json!({ "display_name": text });
-                    let done = api.patch_once("/orgs/traced", &body).await == Written::Done;
+                    let done = api.patch_once("/orgs/traced", &body).await == WriteOutcome::Done;
                     acknowledged += usize::from(done);
                 }
                 acknowledged

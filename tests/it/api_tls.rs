@@ -17,8 +17,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::support::certificates::{self, Authority, CA, CERT, KEY};
-use crate::support::cli::{Ended, finish, text};
+use crate::support::certificates::{self, CA, CERT, KEY, TestCa};
+use crate::support::cli::{CommandOutput, finish, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
 use crate::support::{self, wait_for};
 
@@ -26,14 +26,14 @@ use crate::support::{self, wait_for};
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A node whose API has a certificate.
-struct Site {
+struct Fixture {
     cluster: Cluster,
     /// The directory that contains the certificate, its key and its CA.
     files: PathBuf,
 }
 
-impl Site {
-    fn prepare(authority: &Authority) -> Self {
+impl Fixture {
+    fn prepare(authority: &TestCa) -> Self {
         let mut cluster = Cluster::prepare(1);
         let files = cluster.directory().join("api");
         std::fs::create_dir(&files).expect("a directory");
@@ -55,11 +55,11 @@ impl Site {
     }
 
     /// Runs the CLI with the CA file configured.
-    fn run(&self, line: &str) -> Ended {
+    fn run(&self, line: &str) -> CommandOutput {
         self.run_at(&self.url(), line)
     }
 
-    fn run_at(&self, url: &str, line: &str) -> Ended {
+    fn run_at(&self, url: &str, line: &str) -> CommandOutput {
         let mut command = command();
         command
             .args(line.split_whitespace())
@@ -117,8 +117,8 @@ async fn wait_shown(client: &http2::SendRequest<Empty<Bytes>>, path: &str, expec
 fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let (old, new) = (Authority::new("old"), Authority::new("new"));
-        let mut site = Site::prepare(&old);
+        let (old, new) = (TestCa::new("old"), TestCa::new("new"));
+        let mut site = Fixture::prepare(&old);
         site.cluster.start_all();
         wait_for("an organization over HTTPS", LIMIT, || async {
             let made = site.run("org create acme --display-name Acme");
@@ -168,7 +168,7 @@ fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced()
 fn a_certificate_without_its_key_fails_startup_and_names_the_file() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut site = Site::prepare(&Authority::new("one"));
+        let mut site = Fixture::prepare(&TestCa::new("one"));
         certificates::write(&site.files, KEY, "");
         site.cluster.start_all();
         let node = &mut site.cluster.nodes[0];

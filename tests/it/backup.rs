@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::support::api::Api;
 use crate::support::cli::{self, run, text};
 use crate::support::cluster::{Cluster, command};
-use crate::support::field::{FORMATION, Field};
+use crate::support::device_fleet::{DeviceFleet, FORMATION};
 use crate::support::load::Load;
 use crate::support::random::Random;
 use crate::support::webhook::Receiver;
@@ -115,7 +115,7 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut cluster = Cluster::start_calm(3).await;
         let any = cluster.any();
-        let mut field = Field::start(&any, 1, CHANGES, DOCUMENTS).await;
+        let mut field = DeviceFleet::start(&any, 1, CHANGES, DOCUMENTS).await;
         let secret = format!("whsec_{}", STANDARD.encode([7u8; 32]));
         receiver.trust(&secret);
         let mut sinks = Vec::new();

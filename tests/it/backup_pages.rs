@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::support::api::Api;
-use crate::support::cli::{Ended, finish, text};
+use crate::support::cli::{CommandOutput, finish, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, KEK, command};
 use crate::support::{self, ports, wait_for};
 
@@ -35,13 +35,13 @@ fn blocks(page: &str) -> Vec<String> {
 }
 
 /// An operator's shell: a working directory, the binary on `PATH`, and the cluster's URL, token and key.
-struct Desk {
+struct OperatorShell {
     folder: PathBuf,
     url: String,
     bind: String,
 }
 
-impl Desk {
+impl OperatorShell {
     fn shell(&self, commands: &str) -> Command {
         let binary = PathBuf::from(env!("CARGO_BIN_EXE_peat-gateway"));
         let path = std::env::var("PATH").unwrap_or_default();
@@ -63,7 +63,7 @@ impl Desk {
         shell
     }
 
-    fn run(&self, commands: &str) -> Ended {
+    fn run(&self, commands: &str) -> CommandOutput {
         let ended = finish(self.shell(commands));
         assert_eq!(ended.code, 0, "{commands}\n{ended:?}");
         ended
@@ -113,7 +113,11 @@ fn the_pages_on_backing_up_restoring_and_recovering_run_as_written() {
         any.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
         cluster.wait_equal().await;
         let bind = format!("127.0.0.1:{}", ports::free());
-        let at = |url: String| Desk { folder: folder.path().to_owned(), url, bind: bind.clone() };
+        let at = |url: String| OperatorShell {
+            folder: folder.path().to_owned(),
+            url,
+            bind: bind.clone(),
+        };
         let shown = at(cluster.nodes[1].url()).run(&blocks("back-up.md").concat());
         assert!(shown.stdout.contains("organization "), "{shown:?}");
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::api::{Api, Written};
+use crate::support::api::{Api, WriteOutcome};
 use crate::support::cli::{run, text};
 use crate::support::cluster::Cluster;
 use crate::support::disks::{self, Disk, FileSystem};
@@ -43,7 +43,7 @@ fn snapshots(directory: &Path) -> Vec<PathBuf> {
 
 async fn rename(api: &Api, name: &str) {
     let written = api.patch_once("/orgs/acme", &json!({ "display_name": name })).await;
-    assert_eq!(written, Written::Done);
+    assert_eq!(written, WriteOutcome::Done);
 }
 
 #[test]

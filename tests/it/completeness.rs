@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
-use crate::support::field::Field;
+use crate::support::device_fleet::DeviceFleet;
 use crate::support::{self, cli, ports, wait_for};
 
 /// Longer than the first retry of a document that was over the quota.
@@ -50,7 +50,7 @@ fn documents_over_a_limit_are_reported_by_a_follower_until_they_are_fixed() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start_calm(3).await;
-        let field = Field::start_paced(&cluster.any(), Pacing::Stock).await;
+        let field = DeviceFleet::start_paced(&cluster.any(), Pacing::Stock).await;
         let leader = cluster.leader().await;
         let position = (leader + 1) % 3;
         let follower = cluster.api(position);
@@ -111,7 +111,7 @@ fn exhausted_quotas_are_reported_until_they_are_raised() {
     support::runtime().block_on(async {
         let cluster = Cluster::start_calm(1).await;
         let api = cluster.any();
-        let field = Field::start_paced(&api, Pacing::Stock).await;
+        let field = DeviceFleet::start_paced(&api, Pacing::Stock).await;
         let set = async |quotas| api.patch("/orgs/acme", &json!({"quotas": quotas})).await;
         set(json!({"max_documents_per_formation": 2})).await;
         (0..5).for_each(|number| field.put(&format!("orders:{number}"), number));
@@ -136,7 +136,7 @@ fn devices_that_cannot_join_are_reported() {
     support::runtime().block_on(async {
         let cluster = Cluster::start_calm(1).await;
         let api = cluster.any();
-        let _field = Field::start_paced(&api, Pacing::Stock).await;
+        let _field = DeviceFleet::start_paced(&api, Pacing::Stock).await;
         let access = async |access| {
             let patch = json!({"enrollment": {"mesh_access": access}, "disconnect_devices": true});
             api.patch(FIELD, &patch).await;

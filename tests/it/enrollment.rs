@@ -23,13 +23,13 @@ const PATIENCE: Duration = Duration::from_secs(90);
 
 /// The final outcome for a device.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Told {
+enum EnrollmentOutcome {
     Enrolled(String),
     Refused(String),
 }
 
 /// Sends the enrollment request to each node in turn until it gets a definitive response.
-async fn ask(urls: Vec<String>, number: u8, device: Device, token: String) -> Told {
+async fn ask(urls: Vec<String>, number: u8, device: Device, token: String) -> EnrollmentOutcome {
     // Each device has its own source address, like a real one.
     let source = IpAddr::V4(Ipv4Addr::new(127, 0, 1, number));
     let api = Api::from_address(urls, source);
@@ -39,8 +39,8 @@ async fn ask(urls: Vec<String>, number: u8, device: Device, token: String) -> To
         let nobody = [("authorization", "")];
         let answer = api.send(Method::POST, path, Some(&body), &nobody).await?;
         match answer.status {
-            200 => Ok(Told::Enrolled(answer.json()["certificate"].to_string())),
-            401 | 409 => Ok(Told::Refused(answer.json()["code"].to_string())),
+            200 => Ok(EnrollmentOutcome::Enrolled(answer.json()["certificate"].to_string())),
+            401 | 409 => Ok(EnrollmentOutcome::Refused(answer.json()["code"].to_string())),
             _ => Err(format!("{answer:?}")),
         }
     })
@@ -72,11 +72,12 @@ fn a_single_use_token_enrolls_one_of_forty_devices_while_the_leader_is_killed() 
             cluster.nodes[leader].kill();
             cluster.leader().await;
             cluster.start_all();
-            let mut told: BTreeMap<Told, usize> = BTreeMap::new();
+            let mut told: BTreeMap<EnrollmentOutcome, usize> = BTreeMap::new();
             for device in asking {
                 *told.entry(device.await.expect("no device panics")).or_default() += 1;
             }
-            let enrolled = told.keys().filter(|told| matches!(told, Told::Enrolled(_))).count();
+            let enrolled =
+                told.keys().filter(|told| matches!(told, EnrollmentOutcome::Enrolled(_))).count();
             assert_eq!(enrolled, 1, "{told:?}");
             cluster.wait_ready().await;
             let id = made["token_id"].as_str().expect("its id");

@@ -9,12 +9,12 @@ use serde_json::json;
 
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
-use crate::support::cutter::Cutter;
 use crate::support::deliveries::{
     CursorWatch, check_journal, check_sink, create_file_and_webhook, file_lines, text,
 };
-use crate::support::field::Field;
+use crate::support::device_fleet::DeviceFleet;
 use crate::support::random::Random;
+use crate::support::response_dropper::ResponseDropper;
 use crate::support::sink_servers::{Kind, Server};
 use crate::support::webhook::Receiver;
 use crate::support::{self, ports, wait_for};
@@ -49,7 +49,8 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
         cluster.wait_ready().await;
         let any = cluster.any();
         let mut field =
-            Field::start(&any, MESH_NODES, CHANGES / MESH_NODES, DOCUMENTS / MESH_NODES).await;
+            DeviceFleet::start(&any, MESH_NODES, CHANGES / MESH_NODES, DOCUMENTS / MESH_NODES)
+                .await;
         let sinks = create_sinks(&any, &receiver, &servers).await;
         let watch = CursorWatch::start(any.clone(), sinks.values().cloned().collect());
         field.begin_writing();
@@ -141,7 +142,8 @@ fn no_acknowledged_change_is_lost_when_a_device_dies_right_after_the_ack() {
         let mut cluster = Cluster::start(3).await;
         let any = cluster.any();
         for round in 1..=5 {
-            let mut field = Field::start_named(&any, &format!("fleet-{round}"), 1, 200, 20).await;
+            let mut field =
+                DeviceFleet::start_named(&any, &format!("fleet-{round}"), 1, 200, 20).await;
             field.begin_writing();
             let wanted = random.between(20, 150) as usize;
             let answered = wait_for("acks", Duration::from_secs(90), || async {
@@ -173,7 +175,7 @@ fn no_acknowledged_change_is_lost_when_a_device_dies_right_after_the_ack() {
 }
 
 /// Starts a server of each kind behind a proxy that drops responses, and also returns the proxy's port.
-async fn start_servers() -> Vec<(Server, Cutter, u16)> {
+async fn start_servers() -> Vec<(Server, ResponseDropper, u16)> {
     let mut servers = Vec::new();
     for kind in Kind::ALL {
         let port = ports::free();
@@ -187,7 +189,7 @@ async fn start_servers() -> Vec<(Server, Cutter, u16)> {
             Kind::Postgres => (String::new(), b"COMMIT\0"),
         };
         let Some(server) = Server::prepare(kind).started(&settings).await else { continue };
-        let cutter = Cutter::start(port, server.port, storing).await;
+        let cutter = ResponseDropper::start(port, server.port, storing).await;
         servers.push((server, cutter, port));
     }
     servers
@@ -197,7 +199,7 @@ async fn start_servers() -> Vec<(Server, Cutter, u16)> {
 async fn create_sinks(
     any: &Api,
     receiver: &Receiver,
-    servers: &[(Server, Cutter, u16)],
+    servers: &[(Server, ResponseDropper, u16)],
 ) -> BTreeMap<String, String> {
     any.patch("/orgs/acme", &json!({ "quotas": { "max_cdc_sinks": 6 } })).await;
     let sinks = create_file_and_webhook(any, receiver).await.into_iter();

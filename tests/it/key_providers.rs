@@ -303,7 +303,7 @@ fn a_vault_outage_blocks_only_work_that_needs_a_new_key_and_not_failover() {
         assert_eq!(formations.as_array().map(Vec::len), Some(1), "no formation was created");
         // Writes that need no key still work, and so do secrets whose data key is cached.
         let renamed = json!({ "display_name": "Acme Rescue" });
-        assert_eq!(any.patch_once("/orgs/acme", &renamed).await, support::api::Written::Done);
+        assert_eq!(any.patch_once("/orgs/acme", &renamed).await, support::api::WriteOutcome::Done);
         any.read("/orgs/acme/formations/alpha/credentials").await;
         let ready = cluster.api(0).get("/readyz").await.expect("it responds");
         assert_eq!(ready.status, 200);

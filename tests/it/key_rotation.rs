@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::membership::run_page_in;
 use crate::support::api::Api;
-use crate::support::cli::{self, Ended};
+use crate::support::cli::{self, CommandOutput};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, KEK, command};
 use crate::support::key_servers;
 use crate::support::{self, wait_for};
@@ -30,7 +30,7 @@ async fn roll(cluster: &mut Cluster, change: impl Fn(&mut support::cluster::Node
 }
 
 /// Runs a command against the cluster.
-fn run(urls: &str, arguments: &[&str]) -> Ended {
+fn run(urls: &str, arguments: &[&str]) -> CommandOutput {
     let mut command = command();
     command.args(arguments).env("PEAT_URL", urls).env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN);
     cli::finish(command)

@@ -22,6 +22,7 @@ mod certificates;
 mod ci_scripts;
 mod compat;
 mod completeness;
+mod content_fidelity;
 mod delivery;
 mod dev_command;
 mod durability;
@@ -37,7 +38,8 @@ mod netns;
 mod overload;
 mod overview;
 mod peat_node;
-mod published_nodes;
+mod process_environment;
+mod released_peers;
 mod rotation;
 mod secrets;
 #[cfg(feature = "oidc")]
@@ -46,9 +48,7 @@ mod stateful_set;
 mod stop;
 mod storage_faults;
 mod support;
-mod surroundings;
 mod tools;
-mod true_content;
 mod upgrade;
 #[cfg(feature = "vault")]
 mod vault_login;

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
-use crate::support::steady::Steady;
+use crate::support::steady::SteadyLoad;
 use crate::support::{self, wait_for};
 
 /// The results seen by one organization's writers.
@@ -150,7 +150,7 @@ fn a_frozen_follower_slows_neither_the_others_nor_fills_the_leaders_memory() {
         let frozen = (leader + 1) % 3;
         let others: Vec<_> =
             (0..3).filter(|place| *place != frozen).map(|place| cluster.nodes[place].url()).collect();
-        let steady = Steady::start(&others, 16).await;
+        let steady = SteadyLoad::start(&others, 16).await;
         steady.go_on(500).await;
         let rate = async |seconds: u64| {
             let before = steady.acknowledged();

@@ -14,11 +14,11 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use crate::content_fidelity::replay;
 use crate::membership::run_page_in;
-use crate::support::cli::{self, Ended, text};
+use crate::support::cli::{self, CommandOutput, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
 use crate::support::{self, deliveries, wait_for};
-use crate::true_content::replay;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const FIELD: &str = "/orgs/acme/formations/field";
@@ -42,12 +42,12 @@ impl Fixture {
         format!("{line} --org acme --url {} -o json", self.cluster.nodes[0].url())
     }
 
-    fn run(&self, line: &str) -> Ended {
+    fn run(&self, line: &str) -> CommandOutput {
         cli::run(&self.command_line(line).split(' ').collect::<Vec<_>>())
     }
 
     /// Runs a command on a terminal, and types a reply.
-    fn run_interactively(&self, line: &str, reply: &str) -> Ended {
+    fn run_interactively(&self, line: &str, reply: &str) -> CommandOutput {
         let line = format!("{} {}", env!("CARGO_BIN_EXE_peat-gateway"), self.command_line(line));
         let mut script = Command::new("script");
         script.args(["--quiet", "--return", "--command", &line, "/dev/null"]);

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::membership::run_page_in;
 use crate::support::api::Api;
-use crate::support::certificates::{self, Authority, CA, CERT};
+use crate::support::certificates::{self, CA, CERT, TestCa};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
-use crate::support::steady::Steady;
+use crate::support::steady::SteadyLoad;
 use crate::support::{self, wait_for};
 
 /// Number of writers, and also of readers.
@@ -57,15 +57,15 @@ fn ca_and_certificates_are_rotated_under_load_and_no_request_fails() {
         cluster.calm();
         cluster.set("PEAT_RELOAD_CHECK_MS", "200");
         let root = cluster.directory().to_owned();
-        let old = Authority::new("old");
-        let new = Authority::new("new");
+        let old = TestCa::new("old");
+        let new = TestCa::new("new");
         certificates::write(&root, CA, &old.pem);
         old.sign(2090).write(&root);
         cluster.start_all();
         cluster.wait_ready().await;
         wait_metric(&cluster, EXPIRES, |at| at == year_begins(2090)).await;
         let urls: Vec<_> = cluster.nodes.iter().map(|node| node.url()).collect();
-        let steady = Steady::start(&urls, CLIENTS).await;
+        let steady = SteadyLoad::start(&urls, CLIENTS).await;
 
         // Both CAs are trusted before any node has a certificate from the new CA.
         certificates::write(&root, CA, &format!("{}{}", old.pem, new.pem));

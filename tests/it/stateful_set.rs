@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::support::api::Api;
-use crate::support::certificates::{self, Authority, CA, CERT, KEY};
+use crate::support::certificates::{self, CA, CERT, KEY, TestCa};
 use crate::support::cli::{self, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
 use crate::support::kubernetes_mock::{KubernetesMock, NAMESPACE, TOKEN};
@@ -205,7 +205,7 @@ fn the_command_line_finds_the_node_of_its_container_by_the_nodes_own_variables()
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
         let files = tempfile::tempdir().expect("a directory");
-        Authority::new("API").sign_for(&["gateway.test".to_owned()], 2100).write(files.path());
+        TestCa::new("API").sign_for(&["gateway.test".to_owned()], 2100).write(files.path());
         let (own, other) = (files.path().join(CERT), cluster.directory().join(CERT));
         cluster.set("PEAT_TLS_CERT", text(&own));
         cluster.set("PEAT_TLS_KEY", text(&files.path().join(KEY)));

@@ -6,7 +6,7 @@ use crate::membership::run_page_in;
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
 use crate::support::proxy::{PROBE_INTERVAL, Proxy};
-use crate::support::steady::Steady;
+use crate::support::steady::SteadyLoad;
 use crate::support::{self, wait_for};
 
 /// Number of writers behind the proxy, and also of readers.
@@ -45,7 +45,7 @@ fn stopping_the_leader_and_a_follower_fails_no_request_and_loses_nothing() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let (mut cluster, proxy) = cluster_behind_proxy().await;
-        let steady = Steady::start(std::slice::from_ref(&proxy.url), CLIENTS).await;
+        let steady = SteadyLoad::start(std::slice::from_ref(&proxy.url), CLIENTS).await;
         for round in 0..2 {
             for leads in [true, false] {
                 let leader = cluster.leader().await;
@@ -72,7 +72,7 @@ fn two_rolling_restarts_of_all_nodes_fail_no_request_and_lose_nothing() {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let (mut cluster, proxy) = cluster_behind_proxy().await;
-        let steady = Steady::start(std::slice::from_ref(&proxy.url), CLIENTS).await;
+        let steady = SteadyLoad::start(std::slice::from_ref(&proxy.url), CLIENTS).await;
         for round in 0..2 {
             for position in 0..3 {
                 steady.go_on(50).await;

@@ -27,9 +27,9 @@ const SERIAL_WRITES: u32 = 100;
 const SMALL_DISK_MIB: u64 = 768;
 
 /// Delays every sync of a process until dropped.
-struct LateSyncs(Child);
+struct DelayedSyncs(Child);
 
-impl LateSyncs {
+impl DelayedSyncs {
     /// Returns once strace has attached to all of the process's current threads.
     async fn of(pid: u32, by: Duration) -> Self {
         let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("the node runs");
@@ -59,7 +59,7 @@ fn all_traced(threads: &[PathBuf]) -> Result<(), String> {
     Ok(())
 }
 
-impl Drop for LateSyncs {
+impl Drop for DelayedSyncs {
     fn drop(&mut self) {
         // On SIGTERM, strace detaches from the node.
         let pid = rustix::process::Pid::from_raw(self.0.id() as i32).expect("a process id");
@@ -121,7 +121,7 @@ fn leader_whose_disk_stalls_steps_down_and_recovers_automatically() {
         let api = cluster.api(stuck);
         let others = cluster.api((stuck + 1) % 3);
         let pid = cluster.nodes[stuck].pid().expect("it runs");
-        let syncs = LateSyncs::of(pid, STUCK).await;
+        let syncs = DelayedSyncs::of(pid, STUCK).await;
         let name = format!("node-{}", stuck + 1);
         wait_for("the node to report its stalled disk", LIMIT, || async {
             let answer = api.get("/readyz").await?;
@@ -176,7 +176,7 @@ fn slow_follower_delays_no_write_and_catches_up() {
         api.create("/orgs", &json!({ "org_id": "acme", "display_name": "0" })).await;
         let slow = (leader + 1) % 3;
         let pid = cluster.nodes[slow].pid().expect("it runs");
-        let syncs = LateSyncs::of(pid, SLOW).await;
+        let syncs = DelayedSyncs::of(pid, SLOW).await;
         let begun = std::time::Instant::now();
         let mut last = 0;
         for number in 1..=SERIAL_WRITES {

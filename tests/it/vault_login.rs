@@ -133,13 +133,13 @@ fn a_pod_logs_in_with_its_service_account_over_tls_with_a_private_ca() {
 
 /// The path and namespace of each request, as recorded by a proxy in front of Vault.
 #[derive(Clone)]
-struct Seen {
+struct RecordedRequests {
     vault: String,
     requests: Arc<Mutex<Vec<(String, String)>>>,
 }
 
 async fn pass_on(
-    State(seen): State<Seen>,
+    State(seen): State<RecordedRequests>,
     (method, uri, headers): (Method, Uri, HeaderMap),
     body: Bytes,
 ) -> (StatusCode, Bytes) {
@@ -162,7 +162,7 @@ fn every_request_to_vault_carries_the_namespace_as_seen_by_a_proxy() {
         let Some(vault) = key_servers::Vault::start(what).await else { return };
         vault.make_key("one").await;
         let requests = Arc::default();
-        let seen = Seen { vault: vault.url.clone(), requests: Arc::clone(&requests) };
+        let seen = RecordedRequests { vault: vault.url.clone(), requests: Arc::clone(&requests) };
         let proxy = serve(Router::new().fallback(pass_on).with_state(seen)).await;
         let token = GivenSecret { text: Zeroizing::new(VAULT_ROOT.to_owned()), file: None };
         let settings = || VaultSettings {

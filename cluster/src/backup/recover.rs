@@ -11,7 +11,7 @@ use peat_gateway_state::ids::NodeId;
 use super::inspect::members;
 use super::restore::{Operator, Source, from_file, make, mint};
 use super::{Made, PendingEntry, Progress, SnapshotError, Survey, inspect, unix_ms};
-use crate::store::restore::{Directory, Keep, Survivor, Verb, complete_switch};
+use crate::store::restore::{Directory, Keep, RestoreOperation, Survivor, complete_switch};
 
 /// Minimum number of hexadecimal digits of the state hash that the operator must type.
 const TYPED_DIGITS_MIN: usize = 8;
@@ -62,7 +62,7 @@ pub fn recover(
         let old = Some(Survivor::open(&directory, lock).map_or(0, |old| old.identity.node_id));
         let _lock = directory.lock().map_err(refused)?;
         let source = Source { file, inspection: &inspection, backup: Backup::default() };
-        return from_file(&source, &directory, Verb::Recover, old, operator, progress)
+        return from_file(&source, &directory, RestoreOperation::Recover, old, operator, progress)
             .map(Made::New);
     }
     directory.check_ours().map_err(refused)?;
@@ -94,7 +94,7 @@ pub fn recover(
     let mut seen = Progress::default();
     // The survivor holds the directory lock until the switch is complete.
     let old = Some(survivor.identity.node_id);
-    make(&directory, Verb::Recover, facts, old, |add| {
+    make(&directory, RestoreOperation::Recover, facts, old, |add| {
         survivor.rows(keep, &mut |family, key, value| {
             seen.rows += 1;
             if seen.rows % REPORT_ROWS == 0 {

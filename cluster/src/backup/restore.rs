@@ -9,8 +9,8 @@ use peat_gateway_state::ids::NodeId;
 use super::{Inspection, Made, NewCluster, Progress, SnapshotError, inspect, unix_ms};
 use crate::store::StoreError;
 use crate::store::restore::{
-    AddRow, Built, Directory, Plan, Retire, Site, SnapshotReader, Verb, build, check_empty,
-    complete_switch, new_node_id,
+    AddRow, Built, Directory, Plan, RestoreOperation, Retire, SnapshotReader, StagingDirectory,
+    build, check_empty, complete_switch, new_node_id,
 };
 
 /// The person running a restore or recovery, as recorded in the audit log.
@@ -57,7 +57,8 @@ pub fn restore(
     }
     check_empty(&directory).map_err(refused)?;
     let source = Source { file, inspection: &inspection, backup };
-    from_file(&source, &directory, Verb::Restore, None, operator, progress).map(Made::New)
+    from_file(&source, &directory, RestoreOperation::Restore, None, operator, progress)
+        .map(Made::New)
 }
 
 /// A verified snapshot and the options for restoring it.
@@ -71,7 +72,7 @@ pub(super) struct Source<'a> {
 pub(super) fn from_file(
     source: &Source<'_>,
     directory: &Directory,
-    verb: Verb,
+    verb: RestoreOperation,
     old_node: Option<u64>,
     operator: &Operator,
     progress: &mut dyn FnMut(Progress),
@@ -110,7 +111,7 @@ pub(super) fn from_file(
 /// Builds the new directory and switches to it. With `old_node`, that node's data is moved aside.
 pub(super) fn make(
     directory: &Directory,
-    verb: Verb,
+    verb: RestoreOperation,
     facts: Facts,
     old_node: Option<u64>,
     fill: impl FnOnce(&mut AddRow<'_>) -> Result<(), StoreError>,
@@ -119,7 +120,7 @@ pub(super) fn make(
     let node_id = new_node_id(directory).map_err(refused)?;
     let (cluster_id, from_cluster) = (facts.cluster_id, facts.from_cluster);
     let from_index = facts.from_index;
-    let site = Site::begin(directory, verb).map_err(refused)?;
+    let site = StagingDirectory::begin(directory, verb).map_err(refused)?;
     let built = build(&site.new_directory(), Plan { facts, node_id }, fill);
     let Built { index, state_hash, rows } = match built {
         Ok(built) => built,

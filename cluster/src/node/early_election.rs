@@ -41,7 +41,7 @@ pub(crate) struct LostLeader {
 pub(crate) struct LostLeaders(mpsc::Receiver<u64>);
 
 /// Lives as long as a leader's append stream, and reports the loss of that leader when dropped.
-pub(crate) struct StreamOfLeader {
+pub(crate) struct LeaderStreamGuard {
     leader: u64,
     lost: LostLeader,
 }
@@ -54,12 +54,12 @@ impl LostLeader {
     }
 
     /// Watches a stream of `leader`.
-    pub(crate) fn watch(&self, leader: u64) -> StreamOfLeader {
-        StreamOfLeader { leader, lost: self.clone() }
+    pub(crate) fn watch(&self, leader: u64) -> LeaderStreamGuard {
+        LeaderStreamGuard { leader, lost: self.clone() }
     }
 }
 
-impl Drop for StreamOfLeader {
+impl Drop for LeaderStreamGuard {
     fn drop(&mut self) {
         // If the queue is full, a check of the leader is already pending.
         self.lost.sender.try_send(self.leader).ok();

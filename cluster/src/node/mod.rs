@@ -16,16 +16,17 @@
 //!   declares its dependencies as parameters or as a struct of references.
 //! * `core`: consensus, store, peers, identity and health.
 
+mod bootstrap;
 mod core;
 mod departure;
 mod early_election;
 mod find_leader;
-mod founding;
-mod introduce;
+mod handshake;
 mod leadership;
 mod majority;
 pub(crate) mod membership;
 pub(crate) mod parts;
+pub(crate) mod peer_query;
 mod raise;
 pub(crate) mod read;
 mod readiness;
@@ -33,7 +34,6 @@ mod renewal;
 mod serve;
 mod start;
 pub(crate) mod status;
-pub(crate) mod survey;
 mod tasks;
 #[cfg(test)]
 mod tests;

@@ -4,24 +4,24 @@
 
 use std::sync::Arc;
 
+use super::bootstrap::Bootstrapper;
+use super::bootstrap::initial_members::Bootstrap;
 use super::core::{Core, SharedCore};
 use super::departure::Exit;
-use super::founding::Founder;
-use super::founding::bootstrap::Bootstrap;
-use super::introduce::Introductions;
+use super::handshake::HandshakeClient;
 use super::membership::change::{Members, MembershipState};
 use super::membership::check_counts_for_quorum;
-use super::membership::route::{HasMembers, Orders};
-use super::raise::Raiser;
+use super::membership::route::{HasMembers, MembershipRouter};
+use super::peer_query::PeerQueries;
+use super::raise::VersionUpgrader;
 use super::read::ReadRounds;
 use super::readiness::{Readiness, ready};
 use super::renewal::Credentials;
-use super::survey::Surveys;
 use super::versions::{KnownVersion, Versions};
 use super::watching::checks::Checks;
 use super::write::streams::ProposalStreams;
 use super::write::{Proposals, WriteQueues};
-use crate::transport::promises::Promises;
+use crate::transport::peer_acks::PeerAcks;
 
 /// A running node's parts.
 pub(crate) struct Parts {
@@ -36,13 +36,13 @@ pub(crate) struct Parts {
     /// What this node is waiting for before it is ready.
     pub(super) readiness: Readiness,
     pub(super) known_version: KnownVersion,
-    pub(super) introductions: Introductions,
-    pub(crate) surveys: Surveys,
+    pub(super) introductions: HandshakeClient,
+    pub(crate) surveys: PeerQueries,
     /// The other initial members, for an operator-initiated bootstrap; `None` if there are none.
     pub(super) other_founders: Option<Vec<String>>,
     pub(super) membership: MembershipState,
     /// The votes and acks that this node has received from other nodes.
-    pub(super) promises: Promises,
+    pub(super) promises: PeerAcks,
     pub(super) exit: Exit,
 }
 
@@ -55,11 +55,11 @@ impl Parts {
         Proposals { core: &self.core, queues: &self.writes, versions: self.versions() }
     }
 
-    pub(crate) fn raiser(&self) -> Raiser<'_> {
-        Raiser { core: &self.core, versions: self.versions(), proposals: self.proposals() }
+    pub(crate) fn raiser(&self) -> VersionUpgrader<'_> {
+        VersionUpgrader { core: &self.core, versions: self.versions(), proposals: self.proposals() }
     }
 
-    pub(crate) fn founder(&self) -> Founder<'_> {
+    pub(crate) fn founder(&self) -> Bootstrapper<'_> {
         let Self { core, readiness, introductions, exit, other_founders, .. } = self;
         let bootstrap = Bootstrap {
             core,
@@ -70,11 +70,19 @@ impl Parts {
             config: &self.membership.config,
         };
         let apply_lag_max = self.writes.apply_lag_max;
-        Founder { core, readiness, introductions, exit, bootstrap, other_founders, apply_lag_max }
+        Bootstrapper {
+            core,
+            readiness,
+            introductions,
+            exit,
+            bootstrap,
+            other_founders,
+            apply_lag_max,
+        }
     }
 
-    pub(crate) fn orders(self: &Arc<Self>) -> Orders {
-        Orders(self.clone())
+    pub(crate) fn orders(self: &Arc<Self>) -> MembershipRouter {
+        MembershipRouter(self.clone())
     }
 
     pub(super) fn shared_core(self: &Arc<Self>) -> SharedCore {

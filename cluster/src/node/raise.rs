@@ -32,13 +32,13 @@ const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
 const AGREEMENT_PAUSE: Duration = Duration::from_secs(2);
 
 /// Raises the cluster's version.
-pub(crate) struct Raiser<'a> {
+pub(crate) struct VersionUpgrader<'a> {
     pub(crate) core: &'a Core,
     pub(crate) versions: Versions<'a>,
     pub(crate) proposals: Proposals<'a>,
 }
 
-impl Raiser<'_> {
+impl VersionUpgrader<'_> {
     /// Raises the version locally if this node is the leader, or else forwards the request to the leader.
     pub(crate) async fn raise_version(
         &self,
@@ -149,7 +149,7 @@ impl Raiser<'_> {
 }
 
 /// Completes upgrades automatically while this node is the leader, until `shutdown`.
-pub(super) async fn raise_when_all_agree(raiser: Raiser<'_>, shutdown: CancellationToken) {
+pub(super) async fn raise_when_all_agree(raiser: VersionUpgrader<'_>, shutdown: CancellationToken) {
     let mut leadership = raiser.core.leadership.clone();
     loop {
         let leads = matches!(*leadership.borrow_and_update(), Leadership::Leader { .. });
@@ -166,7 +166,7 @@ pub(super) async fn raise_when_all_agree(raiser: Raiser<'_>, shutdown: Cancellat
 
 /// Handles another node's request to raise the version. The request is never forwarded again.
 pub(crate) async fn answer_raise(
-    raiser: Raiser<'_>,
+    raiser: VersionUpgrader<'_>,
     asked: proto::RaiseVersionRequest,
 ) -> proto::RaiseVersionResponse {
     use proto::raise_version_response::Result as Wire;

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::Node;
+use super::bootstrap::{BootstrapMode, initial_members};
 use super::core::clocks::Clocks;
 use super::core::contact::LeaderContact;
 use super::core::disk::ConfirmedDisk;
@@ -15,15 +16,14 @@ use super::core::{Core, Raft};
 use super::departure::Exit;
 use super::early_election::LostLeader;
 use super::find_leader::LeaderFinder;
-use super::founding::{Founding, bootstrap};
-use super::introduce::Introductions;
+use super::handshake::HandshakeClient;
 use super::membership::change::MembershipState;
 use super::parts::Parts;
-use super::read::{ReadRounds, Standing};
+use super::peer_query::PeerQueries;
+use super::read::{LeaderState, ReadRounds};
 use super::readiness::Readiness;
 use super::renewal::Credentials;
 use super::serve::serve;
-use super::survey::Surveys;
 use super::tasks::Tasks;
 use super::versions::KnownVersion;
 use super::write::WriteQueues;
@@ -72,7 +72,7 @@ impl Node {
     /// # Errors
     /// See [`StartError`]. Each message explains what to do.
     pub async fn start(config: ClusterConfig) -> Result<Node, StartError> {
-        let founding = Founding::of(&config);
+        let founding = BootstrapMode::of(&config);
         let raft_config = raft_config(&config.timing)?;
         let data_dir = config.data_dir.clone();
         let is_orchestrated = config.membership.orchestrator.is_some();
@@ -94,7 +94,7 @@ impl Node {
         let had = store.last_log_index();
         // A node that has a log reads the membership from it. The configured list of initial peers
         // may be outdated.
-        let founding = if had > 0 { Founding::of(&without_list(&config))? } else { founding? };
+        let founding = if had > 0 { BootstrapMode::of(&without_list(&config))? } else { founding? };
         let member = Member {
             peer_address: config.peer_address.clone(),
             http_address: config.http_address.clone(),
@@ -131,7 +131,7 @@ impl Node {
         let clocks = Arc::new(Clocks::new());
         let (leadership_sender, leadership) = watch::channel(Leadership::Follower);
         let finder = LeaderFinder { raft: raft.clone(), peers: peers.clone() };
-        let standing = Standing {
+        let standing = LeaderState {
             node_id: known.node_id,
             raft: raft.clone(),
             store: store.clone(),
@@ -147,10 +147,10 @@ impl Node {
             credentials: Credentials { certificates, token: token.clone() },
             readiness: Readiness::default(),
             known_version: KnownVersion::new(),
-            introductions: Introductions { peers: peers.clone(), token: token.clone() },
+            introductions: HandshakeClient { peers: peers.clone(), token: token.clone() },
             other_founders: others_of(&config),
             membership: MembershipState::new(config.membership.clone()),
-            surveys: Surveys::default(),
+            surveys: PeerQueries::default(),
             promises,
             exit: Exit::default(),
             core: Core {
@@ -183,9 +183,9 @@ impl Node {
         let initialized = initialized.map_err(|error| StartError::Consensus(error.to_string()))?;
         let tasks = Tasks { parts: &parts, shutdown: &shutdown };
         match founding {
-            Founding::Alone => bootstrap::alone(&parts.core).await?,
+            BootstrapMode::Alone => initial_members::alone(&parts.core).await?,
             _ if initialized => {}
-            Founding::Wait => parts.readiness.waits_for(Some(WAITS.to_owned())),
+            BootstrapMode::Wait => parts.readiness.waits_for(Some(WAITS.to_owned())),
             founding => tasks.found(founding, failure),
         }
         tasks.confirm_disk(initialized).await?;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::core::disk::Standing;
+use super::bootstrap::{self, BootstrapMode};
+use super::core::disk::DiskConfirmation;
 use super::early_election::{self, LostLeaders};
-use super::founding::{self, Founding};
 use super::membership::announce::{self, Announcer};
 use super::membership::route::HasMembers;
 use super::membership::{self, reconcile};
@@ -15,7 +15,7 @@ use super::parts::Parts;
 use super::readiness::watch_recovery;
 use super::watching::confirmation::{self, Confirmation};
 use super::watching::scrub::{self, ScrubTrigger};
-use super::watching::{clock, consistency, damage, log_bound, space, watchdog};
+use super::watching::{clock, consistency, corruption, log_bound, space, watchdog};
 use super::{leadership, majority, raise, versions};
 use crate::blocking::blocking;
 use crate::config::StorageLimits;
@@ -30,9 +30,9 @@ pub(super) struct Tasks<'a> {
 
 impl Tasks<'_> {
     /// Starts bootstrapping or joining a cluster.
-    pub(super) fn found(&self, founding: Founding, failure: watch::Sender<Option<String>>) {
+    pub(super) fn found(&self, founding: BootstrapMode, failure: watch::Sender<Option<String>>) {
         self.spawn(|parts, shutdown| async move {
-            founding::run(founding, parts.founder(), failure, shutdown).await;
+            bootstrap::run(founding, parts.founder(), failure, shutdown).await;
         });
     }
 
@@ -60,7 +60,7 @@ impl Tasks<'_> {
                 shutdown.run_until_cancelled(confirmation.ask(is_copy)).await;
             });
         } else {
-            parts.core.disk.set(Standing::Confirmed);
+            parts.core.disk.set(DiskConfirmation::Confirmed);
             parts.core.mind_campaigns();
         }
         Ok(())
@@ -131,7 +131,7 @@ impl Tasks<'_> {
             scrub::run(&parts.shared_core(), &parts.checks, limits, trigger, shutdown).await;
         });
         self.spawn(|parts, shutdown| async move {
-            damage::run(&parts.shared_core(), shutdown).await;
+            corruption::run(&parts.shared_core(), shutdown).await;
         });
         self.spawn(|parts, shutdown| async move {
             clock::run(&parts.shared_core(), shutdown).await;

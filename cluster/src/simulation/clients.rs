@@ -8,7 +8,7 @@ use peat_gateway_state::command::{Idempotency, QuotaChanges, UpdateOrganization}
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::{Command, Envelope, Outcome, query};
 
-use super::history::{Answer, Ask, History, Number};
+use super::history::{ClientRequest, ClientResponse, History, Number};
 use super::host::Shared;
 use super::names::{actor, register};
 use crate::error::ProposeError;
@@ -44,14 +44,14 @@ pub(super) fn registers(view: &View, count: usize) -> Vec<Option<String>> {
 pub(super) fn begin(
     host: &Shared,
     registers_count: usize,
-    ask: Ask,
+    ask: ClientRequest,
     history: &Rc<RefCell<History>>,
 ) -> Number {
     let place = host.borrow().place;
     let number = history.borrow_mut().begin(place, ask.clone());
     let host = host.borrow();
     let Some(running) = &host.running else {
-        history.borrow_mut().end(number, Answer::Nothing("no node is running".to_owned()));
+        history.borrow_mut().end(number, ClientResponse::Nothing("no node is running".to_owned()));
         return number;
     };
     let (handle, history) = (running.handle.clone(), history.clone());
@@ -62,40 +62,42 @@ pub(super) fn begin(
     number
 }
 
-async fn ask_node(handle: &Handle, registers_count: usize, ask: Ask) -> Answer {
+async fn ask_node(handle: &Handle, registers_count: usize, ask: ClientRequest) -> ClientResponse {
     let consistency = match ask {
-        Ask::Write { register, value, retries } => {
+        ClientRequest::Write { register, value, retries } => {
             return propose(handle, &write(register, &value, retries), retries).await;
         }
-        Ask::Read => Consistency::default(),
-        Ask::ReadStale { min_index } => Consistency { stale: true, max_staleness: None, min_index },
+        ClientRequest::Read => Consistency::default(),
+        ClientRequest::ReadStale { min_index } => {
+            Consistency { stale: true, max_staleness: None, min_index }
+        }
     };
     match handle.read(consistency, TIMEOUT).await {
-        Ok(view) => Answer::Registers {
+        Ok(view) => ClientResponse::Registers {
             applied: view.applied_index(),
             values: registers(&view, registers_count),
         },
-        Err(error) => Answer::NoRead(error.to_string()),
+        Err(error) => ClientResponse::NoRead(error.to_string()),
     }
 }
 
-async fn propose(handle: &Handle, envelope: &Envelope, retries: bool) -> Answer {
+async fn propose(handle: &Handle, envelope: &Envelope, retries: bool) -> ClientResponse {
     let mut unknown = None;
     for _ in 0..if retries { TRIES } else { 1 } {
         match handle.propose(envelope, TIMEOUT).await {
             Ok(committed) => {
                 return match committed.outcome {
-                    Outcome::Refused(refusal) => Answer::Refused(refusal.code),
-                    _ => Answer::Written {
+                    Outcome::Refused(refusal) => ClientResponse::Refused(refusal.code),
+                    _ => ClientResponse::Written {
                         index: committed.index,
                         applied_index: committed.applied_index,
                     },
                 };
             }
             Err(ProposeError::Unknown(reason)) => unknown = Some(reason),
-            Err(error) if unknown.is_none() => return Answer::Nothing(error.to_string()),
+            Err(error) if unknown.is_none() => return ClientResponse::Nothing(error.to_string()),
             Err(_) => {}
         }
     }
-    Answer::Unknown(unknown.unwrap_or_default())
+    ClientResponse::Unknown(unknown.unwrap_or_default())
 }

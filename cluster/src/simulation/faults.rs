@@ -9,7 +9,7 @@ use peat_gateway_state::ids::NodeId;
 use super::host;
 use super::names::actor;
 use super::plan::Fault;
-use super::run::{Run, Wake};
+use super::run::{Run, ScheduledEvent};
 use super::{disk, entropy};
 use crate::membership::MembershipOrder;
 
@@ -37,23 +37,23 @@ impl Run<'_> {
                 self.note(&format!("isolate node {place} for {duration} ms"));
                 for third in (0..self.hosts.len()).filter(|third| *third != place) {
                     self.sim.partition(a.as_str(), host::name(third).as_str());
-                    self.schedule(duration, Wake::HealLink(place, third));
+                    self.schedule(duration, ScheduledEvent::HealLink(place, third));
                 }
             }
             Fault::OneWay => {
                 self.note(&format!("cut node {place} -> node {other} for {duration} ms"));
                 self.sim.partition_oneway(a.as_str(), b.as_str());
-                self.schedule(duration, Wake::HealLink(place, other));
+                self.schedule(duration, ScheduledEvent::HealLink(place, other));
             }
             Fault::CutLink => {
                 self.note(&format!("cut node {place} <-> node {other} for {duration} ms"));
                 self.sim.partition(a.as_str(), b.as_str());
-                self.schedule(duration, Wake::HealLink(place, other));
+                self.schedule(duration, ScheduledEvent::HealLink(place, other));
             }
             Fault::Hold => {
                 self.note(&format!("hold node {place} <-> node {other} for {duration} ms"));
                 self.sim.hold(a.as_str(), b.as_str());
-                self.schedule(duration, Wake::HealLink(place, other));
+                self.schedule(duration, ScheduledEvent::HealLink(place, other));
             }
             Fault::SlowLink => {
                 let ms = self.random.of(20..200);
@@ -61,20 +61,20 @@ impl Run<'_> {
                     "node {place} <-> node {other} takes {ms} ms for {duration} ms"
                 ));
                 self.sim.set_link_latency(a.as_str(), b.as_str(), Duration::from_millis(ms));
-                self.schedule(duration, Wake::NormalLink(place, other));
+                self.schedule(duration, ScheduledEvent::NormalLink(place, other));
             }
             Fault::Loss => {
                 let percent = self.random.of(1..20);
                 self.note(&format!("node {place} <-> node {other} loses {percent} % for a while"));
                 let rate = percent as f64 / 100.0;
                 self.sim.set_link_fail_rate(a.as_str(), b.as_str(), rate);
-                self.schedule(duration, Wake::NormalLink(place, other));
+                self.schedule(duration, ScheduledEvent::NormalLink(place, other));
             }
             Fault::SlowDisk => {
                 let ms = self.random.of(20..700);
                 self.note(&format!("the disk of node {place} takes {ms} ms for {duration} ms"));
                 disk::set_speed(place, ms);
-                self.schedule(duration, Wake::NormalDisk(place));
+                self.schedule(duration, ScheduledEvent::NormalDisk(place));
             }
             Fault::ClockJump => {
                 let offset = Duration::from_secs(self.random.of(0..80_000));
@@ -108,7 +108,7 @@ impl Run<'_> {
             let down_ms = self.random.of(20..3_000);
             self.note(&format!("cut the power of node {place} for {down_ms} ms"));
             self.cut_power(*place, silently);
-            self.schedule(down_ms, Wake::Start(*place));
+            self.schedule(down_ms, ScheduledEvent::Start(*place));
         }
     }
 

@@ -9,7 +9,7 @@ pub(super) type Number = u64;
 
 /// A client request.
 #[derive(Clone, Debug)]
-pub(super) enum Ask {
+pub(super) enum ClientRequest {
     /// Sets a register to a value that no other write uses.
     Write {
         register: usize,
@@ -26,7 +26,7 @@ pub(super) enum Ask {
 /// The response that a client received. The reasons are only printed in the trace.
 #[expect(dead_code, reason = "the trace prints all of it")]
 #[derive(Clone, Debug)]
-pub(super) enum Answer {
+pub(super) enum ClientResponse {
     /// The write was committed at `index`, and later reads may require `applied_index`.
     Written { index: u64, applied_index: u64 },
     /// The state machine rejected the write, so it had no effect.
@@ -45,10 +45,10 @@ pub(super) enum Answer {
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     pub(super) place: usize,
-    pub(super) ask: Ask,
+    pub(super) ask: ClientRequest,
     /// The highest index that any client had seen when this operation began.
     pub(super) told_before: u64,
-    pub(super) answer: Option<Answer>,
+    pub(super) answer: Option<ClientResponse>,
 }
 
 /// A committed leader task command, with the response that its worker received.
@@ -74,7 +74,7 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn begin(&mut self, place: usize, ask: Ask) -> Number {
+    pub(super) fn begin(&mut self, place: usize, ask: ClientRequest) -> Number {
         let number = self.next;
         self.next += 1;
         let operation = Operation { place, ask, told_before: self.told, answer: None };
@@ -82,13 +82,15 @@ impl History {
         number
     }
 
-    pub(super) fn end(&mut self, number: Number, answer: Answer) {
+    pub(super) fn end(&mut self, number: Number, answer: ClientResponse) {
         match (&answer, &self.operations[&number].ask) {
-            (Answer::Written { index, applied_index }, _) => {
+            (ClientResponse::Written { index, applied_index }, _) => {
                 self.told = self.told.max(*index).max(*applied_index);
             }
             // A stale read proves nothing about the newest index.
-            (Answer::Registers { applied, .. }, Ask::Read) => self.told = self.told.max(*applied),
+            (ClientResponse::Registers { applied, .. }, ClientRequest::Read) => {
+                self.told = self.told.max(*applied)
+            }
             _ => {}
         }
         self.operations.entry(number).and_modify(|operation| operation.answer = Some(answer));

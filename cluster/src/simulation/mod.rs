@@ -29,8 +29,8 @@ mod observe;
 mod panics;
 mod plan;
 mod random;
+mod rollback;
 mod run;
-mod set_back;
 mod tests;
 mod trace;
 

@@ -27,14 +27,14 @@ pub(super) struct Logged {
 #[derive(Clone, Debug)]
 pub(super) struct Committed {
     pub(super) logged: Logged,
-    pub(super) meaning: Meaning,
+    pub(super) meaning: EntryEffect,
     /// The host index of the node on which the entry was first seen as committed.
     pub(super) seen_at: usize,
 }
 
 /// The part of a command that is relevant to invariants.
 #[derive(Clone, Debug)]
-pub(super) enum Meaning {
+pub(super) enum EntryEffect {
     /// Creates a register unless the register exists.
     Create { register: String, value: String },
     /// Sets a register. A duplicate write of the same value has no effect.
@@ -49,7 +49,7 @@ pub(super) enum Meaning {
 
 /// The last observation of a node. For a node that is down, this retains what its disk may contain.
 #[derive(Clone, Debug, Default)]
-pub(super) struct NodeSeen {
+pub(super) struct NodeObservation {
     pub(super) place: usize,
     pub(super) node_id: u64,
     /// The host's count of starts; a change reveals a restart.
@@ -92,16 +92,16 @@ pub(super) struct Events {
 }
 
 /// Collects the changes found in one observation of a node.
-struct News<'s> {
+struct ObservedChanges<'s> {
     appeared: &'s mut Vec<(usize, u64)>,
     events: &'s mut Events,
-    meanings: &'s mut BTreeMap<(u64, u64), Meaning>,
+    meanings: &'s mut BTreeMap<(u64, u64), EntryEffect>,
 }
 
 /// All nodes at one moment.
 #[derive(Default)]
-pub(super) struct Seen {
-    pub(super) nodes: Vec<NodeSeen>,
+pub(super) struct ClusterObservation {
+    pub(super) nodes: Vec<NodeObservation>,
     /// The committed log. Each entry comes from the first node that showed it as committed.
     pub(super) committed: BTreeMap<u64, Committed>,
     /// Committed entries that differ between two nodes: the log index and the second node's host index.
@@ -110,14 +110,14 @@ pub(super) struct Seen {
     pub(super) appeared: Vec<(usize, u64)>,
     pub(super) events: Events,
     /// The meaning of each entry, by index and term.
-    meanings: BTreeMap<(u64, u64), Meaning>,
+    meanings: BTreeMap<(u64, u64), EntryEffect>,
     /// The first index that is missing from `committed`.
     pub(super) known_end: u64,
 }
 
-impl Seen {
+impl ClusterObservation {
     pub(super) fn new(hosts: usize) -> Self {
-        let node = |place| NodeSeen { place, ..NodeSeen::default() };
+        let node = |place| NodeObservation { place, ..NodeObservation::default() };
         Self { nodes: (0..hosts).map(node).collect(), ..Self::default() }
     }
 
@@ -128,7 +128,7 @@ impl Seen {
         for host in hosts {
             let host = host.borrow();
             let node = &mut self.nodes[host.place];
-            let news = News {
+            let news = ObservedChanges {
                 appeared: &mut self.appeared,
                 events: &mut self.events,
                 meanings: &mut self.meanings,
@@ -144,7 +144,7 @@ impl Seen {
     }
 
     /// Returns the running nodes.
-    pub(super) fn running(&self) -> impl Iterator<Item = &NodeSeen> {
+    pub(super) fn running(&self) -> impl Iterator<Item = &NodeObservation> {
         self.nodes.iter().filter(|node| node.runs)
     }
 
@@ -175,7 +175,7 @@ impl Seen {
     }
 }
 
-impl NodeSeen {
+impl NodeObservation {
     /// Returns the index after the node's last log entry.
     pub(super) fn end(&self) -> u64 {
         self.last.map_or(0, |id| id.index + 1)
@@ -200,7 +200,7 @@ impl NodeSeen {
             || self.durable.is_some_and(|durable| durable.index >= index)
     }
 
-    fn look(&mut self, host: &Host, mut news: News<'_>) {
+    fn look(&mut self, host: &Host, mut news: ObservedChanges<'_>) {
         self.durable = disk::durable(&host.config.data_dir);
         let Some(running) = host.running.as_ref().filter(|_| !host.is_set_back) else {
             self.runs = false;
@@ -277,7 +277,7 @@ impl NodeSeen {
     }
 
     /// Reads the log's entries after the last unchanged entry.
-    fn read_log(&mut self, host: &Host, last: Option<LogId>, news: &mut News<'_>) {
+    fn read_log(&mut self, host: &Host, last: Option<LogId>, news: &mut ObservedChanges<'_>) {
         let end = last.map_or(0, |id| id.index + 1);
         let mut same = self.log.keys().next_back().map_or(0, |index| index + 1).min(end);
         while same > 0 && self.log.contains_key(&(same - 1)) {
@@ -321,21 +321,21 @@ fn digest(entry: &Entry) -> u64 {
     hasher.finish()
 }
 
-fn meaning(entry: &Entry) -> Meaning {
-    let EntryPayload::Normal(command) = &entry.payload else { return Meaning::Other };
+fn meaning(entry: &Entry) -> EntryEffect {
+    let EntryPayload::Normal(command) = &entry.payload else { return EntryEffect::Other };
     let envelope: Envelope = codec::decode(&command.envelope).expect("an envelope can be read");
     match envelope.command {
         Command::CreateOrganization(create) => {
-            Meaning::Create { register: create.org_id.to_string(), value: create.display_name }
+            EntryEffect::Create { register: create.org_id.to_string(), value: create.display_name }
         }
-        Command::UpdateOrganization(update) => Meaning::Write {
+        Command::UpdateOrganization(update) => EntryEffect::Write {
             register: update.org_id.to_string(),
             value: update.display_name.unwrap_or_default(),
         },
-        Command::ClaimEpoch(_) => Meaning::Claim,
+        Command::ClaimEpoch(_) => EntryEffect::Claim,
         command => match command.fence().and_then(|fence| fence.epoch) {
-            Some(_) => Meaning::LeaderWork,
-            None => Meaning::Other,
+            Some(_) => EntryEffect::LeaderWork,
+            None => EntryEffect::Other,
         },
     }
 }

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use peat_gateway_state::Outcome;
 
-use super::history::{Answer, Ask, History};
+use super::history::{ClientRequest, ClientResponse, History};
 use super::host::{self, Host, Shared};
 use super::invariants::{self, Invariant, Violation};
-use super::observe::Seen;
+use super::observe::ClusterObservation;
 use super::plan::Plan;
 use super::random::Random;
 use super::trace::Trace;
@@ -30,7 +30,7 @@ const REGISTERS: usize = 3;
 
 /// A scheduled start of a node or repair of a fault.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Wake {
+pub(super) enum ScheduledEvent {
     Start(usize),
     StartStopped(usize),
     Replace(usize),
@@ -44,12 +44,12 @@ pub(super) struct Run<'s> {
     pub(super) sim: turmoil::Sim<'s>,
     pub(super) hosts: Vec<Shared>,
     pub(super) random: Random,
-    pub(super) seen: Seen,
+    pub(super) seen: ClusterObservation,
     plan: Plan,
     history: Rc<RefCell<History>>,
     invariants: Vec<Box<dyn Invariant>>,
     trace: Trace,
-    wakes: BTreeMap<u64, Vec<Wake>>,
+    wakes: BTreeMap<u64, Vec<ScheduledEvent>>,
     up: Vec<bool>,
     counts: BTreeMap<String, u64>,
     values: u64,
@@ -93,7 +93,7 @@ pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
     let mut run = ManuallyDrop::new(Run {
         sim,
         up: vec![true; plan.hosts],
-        seen: Seen::new(plan.hosts),
+        seen: ClusterObservation::new(plan.hosts),
         hosts,
         random,
         plan,
@@ -192,7 +192,8 @@ impl Run<'_> {
     /// Waits for recovery: leader tasks make progress, all members agree, and every member responds.
     pub(super) fn progress(&mut self) -> Result<(), Violation> {
         let begin = self.now_ms();
-        let journal = |seen: &Seen| seen.running().map(|node| node.cursor).max().unwrap_or(0);
+        let journal =
+            |seen: &ClusterObservation| seen.running().map(|node| node.cursor).max().unwrap_or(0);
         let journal_before = journal(&self.seen);
         let mut asked: Vec<(usize, u64)> = Vec::new();
         loop {
@@ -209,7 +210,7 @@ impl Run<'_> {
                 && asked.iter().all(|(_, number)| {
                     matches!(
                         history.operations[number].answer,
-                        Some(Answer::Written { .. } | Answer::Registers { .. })
+                        Some(ClientResponse::Written { .. } | ClientResponse::Registers { .. })
                     )
                 });
             drop(history);
@@ -225,7 +226,7 @@ impl Run<'_> {
         for place in self.members() {
             let write = self.new_write(false);
             asked.push((place, self.ask(place, write)));
-            asked.push((place, self.ask(place, Ask::Read)));
+            asked.push((place, self.ask(place, ClientRequest::Read)));
         }
         asked
     }
@@ -281,7 +282,7 @@ impl Run<'_> {
                 self.note(&format!("node {place} was removed and has left"));
                 self.up[place] = false;
                 let after_ms = self.random.of(100..2_000);
-                self.schedule(after_ms, Wake::Replace(place));
+                self.schedule(after_ms, ScheduledEvent::Replace(place));
             }
         }
         for host in &self.hosts {
@@ -297,41 +298,41 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn wake(&mut self, wake: Wake) {
+    pub(super) fn wake(&mut self, wake: ScheduledEvent) {
         let name = host::name;
         match wake {
-            Wake::Start(place) => {
+            ScheduledEvent::Start(place) => {
                 if !self.up[place] {
                     self.note(&format!("start node {place}"));
                     self.sim.bounce(name(place));
                     self.up[place] = true;
                 }
             }
-            Wake::StartStopped(place) => {
+            ScheduledEvent::StartStopped(place) => {
                 if std::mem::take(&mut self.hosts[place].borrow_mut().stopped) {
-                    self.wake(Wake::Start(place));
+                    self.wake(ScheduledEvent::Start(place));
                 } else {
-                    self.schedule(50, Wake::StartStopped(place));
+                    self.schedule(50, ScheduledEvent::StartStopped(place));
                 }
             }
-            Wake::Replace(place) => {
+            ScheduledEvent::Replace(place) => {
                 self.note(&format!("start a new node at {place}"));
                 self.hosts[place].borrow_mut().replace();
                 self.sim.bounce(name(place));
                 self.up[place] = true;
             }
-            Wake::HealLink(a, b) => {
+            ScheduledEvent::HealLink(a, b) => {
                 self.sim.release(name(a), name(b));
                 self.sim.repair(name(a), name(b));
             }
-            Wake::NormalLink(a, b) => {
+            ScheduledEvent::NormalLink(a, b) => {
                 let ms = self.plan.latency_ms_max;
                 self.sim.set_link_latency(name(a), name(b), Duration::from_millis(1));
                 self.sim.set_link_max_message_latency(name(a), name(b), Duration::from_millis(ms));
                 self.sim.set_link_fail_rate(name(a), name(b), 0.0);
                 self.sim.release(name(a), name(b));
             }
-            Wake::NormalDisk(place) => disk::set_speed(place, 2),
+            ScheduledEvent::NormalDisk(place) => disk::set_speed(place, 2),
         }
     }
 
@@ -363,7 +364,7 @@ impl Run<'_> {
         self.note(&format!("stop node {place} gracefully for {down_ms} ms"));
         self.up[place] = false;
         self.hosts[place].borrow_mut().stop();
-        self.schedule(down_ms, Wake::StartStopped(place));
+        self.schedule(down_ms, ScheduledEvent::StartStopped(place));
     }
 
     /// Sends random writes and reads for `length_ms`.
@@ -383,22 +384,24 @@ impl Run<'_> {
         let ask = match self.random.of(0..100) {
             0..45 => self.new_write(false),
             45..60 => self.new_write(true),
-            60..85 => Ask::Read,
+            60..85 => ClientRequest::Read,
             _ => {
                 let told = self.history.borrow().told;
-                Ask::ReadStale { min_index: if self.random.chance(50) { told } else { 0 } }
+                ClientRequest::ReadStale {
+                    min_index: if self.random.chance(50) { told } else { 0 },
+                }
             }
         };
         self.ask(place, ask);
     }
 
-    fn new_write(&mut self, retries: bool) -> Ask {
+    fn new_write(&mut self, retries: bool) -> ClientRequest {
         self.values += 1;
         let register = self.random.of(0..REGISTERS as u64) as usize;
-        Ask::Write { register, value: format!("value {}", self.values), retries }
+        ClientRequest::Write { register, value: format!("value {}", self.values), retries }
     }
 
-    fn ask(&mut self, place: usize, ask: Ask) -> u64 {
+    fn ask(&mut self, place: usize, ask: ClientRequest) -> u64 {
         let number = clients::begin(&self.hosts[place], REGISTERS, ask, &self.history);
         self.trace.note(self.now_ms(), &format!("{number} sent to node {place}"));
         number
@@ -416,7 +419,7 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn schedule(&mut self, after_ms: u64, wake: Wake) {
+    pub(super) fn schedule(&mut self, after_ms: u64, wake: ScheduledEvent) {
         self.wakes.entry(self.now_ms() + after_ms.max(1)).or_default().push(wake);
     }
 
@@ -450,10 +453,10 @@ impl Run<'_> {
         let history = history.borrow();
         for operation in history.operations.values() {
             match operation.answer {
-                Some(Answer::Written { .. }) => self.count("written"),
-                Some(Answer::Unknown(_)) => self.count("unknown"),
-                Some(Answer::Nothing(_)) => self.count("nothing"),
-                Some(Answer::Registers { .. }) => self.count("read"),
+                Some(ClientResponse::Written { .. }) => self.count("written"),
+                Some(ClientResponse::Unknown(_)) => self.count("unknown"),
+                Some(ClientResponse::Nothing(_)) => self.count("nothing"),
+                Some(ClientResponse::Registers { .. }) => self.count("read"),
                 _ => {}
             }
         }

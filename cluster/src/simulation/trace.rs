@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hasher};
 
-use super::observe::{NodeSeen, Seen};
+use super::observe::{ClusterObservation, NodeObservation};
 
 /// All recorded events, with their simulated times.
 #[derive(Default)]
@@ -20,7 +20,7 @@ impl Trace {
     }
 
     /// Adds a line for each node whose state has changed.
-    pub(super) fn note_nodes(&mut self, at_ms: u64, seen: &Seen) {
+    pub(super) fn note_nodes(&mut self, at_ms: u64, seen: &ClusterObservation) {
         self.nodes.resize(seen.nodes.len(), String::new());
         for (place, node) in seen.nodes.iter().enumerate() {
             let line = describe(node);
@@ -37,7 +37,7 @@ impl Trace {
     }
 }
 
-fn describe(node: &NodeSeen) -> String {
+fn describe(node: &NodeObservation) -> String {
     let place = node.place;
     if !node.runs {
         return format!("node {place} is down");

@@ -12,12 +12,12 @@ use rocksdb::WriteBatch;
 
 use super::core::Core;
 use super::error::StoreError;
+use super::flush_stagger::FlushStagger;
 use super::flusher::Counters;
 use super::layout::{META, key, state_column};
 use super::rows::{CachedView, RowCache};
 use super::steps::step;
-use super::tap_notes::Notes;
-use super::turns::Turns;
+use super::tap_changes::TapChanges;
 use super::view::into_full_key;
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::apply;
@@ -33,7 +33,7 @@ const BATCH_BYTES_OF_META: usize = 4 << 10;
 #[derive(Default)]
 pub(super) struct Applier {
     pub rows: Mutex<RowCache>,
-    pub tap: Mutex<Option<Notes>>,
+    pub tap: Mutex<Option<TapChanges>>,
 }
 
 impl Applier {
@@ -41,7 +41,7 @@ impl Applier {
     pub(super) fn apply_entries(
         &self,
         core: &Core,
-        turns: &Turns,
+        turns: &FlushStagger,
         entries: &[Entry],
     ) -> Result<Vec<Option<Applied>>, StoreError> {
         let view = core.view();

@@ -14,8 +14,8 @@ use super::core::Core;
 use super::error::StoreError;
 use super::flusher::{Counters, MarkChange};
 use super::layout::Database;
-use super::log_facts::LogWrite;
-use super::persist::{Pace, Persistence, persisted_up_to};
+use super::log_metadata::LogWrite;
+use super::persist::{FlushMode, Persistence, persisted_up_to};
 use super::reader::LogReader;
 use super::steps::step;
 #[cfg(any(test, feature = "mutants"))]
@@ -103,7 +103,7 @@ impl LogStore {
     async fn purge_to(&self, id: LogId) -> Result<(), StoreError> {
         // Rows must be in SST files before their entries are purged. Building the snapshot has
         // usually flushed them already.
-        persisted_up_to(&self.core, &self.persistence, id.index, Pace::AtOnce).await?;
+        persisted_up_to(&self.core, &self.persistence, id.index, FlushMode::AtOnce).await?;
         self.delete_to(id)
     }
 

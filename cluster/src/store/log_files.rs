@@ -15,7 +15,7 @@ use rocksdb::{FlushOptions, ReadOptions, ReadTier, WriteBatch, WriteOptions};
 
 use super::error::StoreError;
 use super::layout::{Database, META, key, state_column};
-use super::log_facts::{LogEnds, LogFacts};
+use super::log_metadata::{LogBounds, LogMetadata};
 use super::segments::SegmentRows;
 use super::steps::step;
 use crate::raft::{Entry, LogId};
@@ -49,7 +49,7 @@ impl LogRows {
 
 impl Database {
     /// Returns the log's bounds and metadata.
-    pub(super) fn log_ends(&self) -> Result<LogEnds, StoreError> {
+    pub(super) fn log_ends(&self) -> Result<LogBounds, StoreError> {
         if self.log.is_new() {
             self.log.begin_with(self.restored_facts()?);
         }
@@ -58,7 +58,7 @@ impl Database {
 
     /// Reads the vote and positions that a restore left in `raft_meta`. The new log begins after
     /// the restored state.
-    fn restored_facts(&self) -> Result<LogFacts, StoreError> {
+    fn restored_facts(&self) -> Result<LogMetadata, StoreError> {
         let position = |key: &[u8]| -> Result<Option<LogId>, StoreError> {
             let Some(bytes) = self.meta(key)? else { return Ok(None) };
             let stored =
@@ -71,7 +71,11 @@ impl Database {
                 &proto::Vote::decode(&*bytes).map_err(StoreError::decode("vote"))?,
             )),
         };
-        Ok(LogFacts { vote, committed: position(key::COMMITTED)?, purged: position(key::PURGED)? })
+        Ok(LogMetadata {
+            vote,
+            committed: position(key::COMMITTED)?,
+            purged: position(key::PURGED)?,
+        })
     }
 
     /// Reads a range of entries as of the time of the call.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// Tracks whether a snapshot is being sent. Entries after the snapshot are retained during the transfer;
 /// otherwise, under heavy write load, the receiver would need one snapshot after another.
 #[derive(Default)]
-pub(super) struct KeptLog {
+pub(super) struct LogRetention {
     /// Each snapshot transfer holds a clone, so the reference count shows whether any is running.
     senders: Arc<()>,
     /// Size of the largest snapshot in bytes.
@@ -15,7 +15,7 @@ pub(super) struct KeptLog {
     is_full: AtomicBool,
 }
 
-impl KeptLog {
+impl LogRetention {
     /// Retains the log until the returned guard is dropped or the log is full.
     pub(super) fn keep(&self) -> Arc<()> {
         self.senders.clone()

@@ -3,8 +3,8 @@
 use super::cache::EntryCache;
 use super::error::StoreError;
 use super::layout::Database;
-use super::log_facts::{LogEnds, LogFacts};
 use super::log_files::LogRows;
+use super::log_metadata::{LogBounds, LogMetadata};
 use super::synced::SyncedMark;
 use crate::raft::{Entry, LogId, Vote};
 
@@ -38,7 +38,7 @@ pub(super) enum Found {
 impl Log {
     /// Loads the log's state from the disk. The synced mark may hold a newer vote than the log.
     pub(super) fn load(database: &Database, mark: &SyncedMark) -> Result<Self, StoreError> {
-        let LogEnds { facts: LogFacts { vote, committed, purged }, first, last } =
+        let LogBounds { facts: LogMetadata { vote, committed, purged }, first, last } =
             database.log_ends()?;
         // A vote of a higher term is newer. Within a term, a vote that a quorum granted is newer.
         let order = |vote: &Vote| (vote.leader_id.term, vote.committed);

@@ -21,10 +21,10 @@ use super::applier::Applier;
 use super::checkpoints::is_checkpoint;
 use super::core::Core;
 use super::error::StoreError;
-use super::persist::{Pace, Persistence};
+use super::persist::{FlushMode, Persistence};
 use super::snapshot::{SnapshotBuilder, SnapshotData, install};
 use super::snapshot_work::SnapshotWork;
-use crate::raft::{Answer, LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::raft::{ApplyResult, LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::wire::entry::encoded_bytes;
 
 /// Maximum number of entries applied in one batch.
@@ -50,7 +50,7 @@ impl Machine {
         Self { core, applier, persistence, snapshots }
     }
 
-    fn snapshot_builder(&self, pace: Pace) -> SnapshotBuilder {
+    fn snapshot_builder(&self, pace: FlushMode) -> SnapshotBuilder {
         SnapshotBuilder::create(&self.core, &self.persistence, &self.snapshots, pace)
     }
 
@@ -60,7 +60,7 @@ impl Machine {
         let answers = applier.apply_entries(core, &persistence.turns, &entries)?;
         for (responder, answer) in responders.into_iter().zip(answers) {
             if let Some(responder) = responder {
-                responder.send(Answer(answer));
+                responder.send(ApplyResult(answer));
             }
         }
         Ok(())
@@ -114,12 +114,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
         if !force && self.snapshots.kept_log.is_kept() {
             return None;
         }
-        let pace = if force { Pace::AtOnce } else { Pace::Patient };
+        let pace = if force { FlushMode::AtOnce } else { FlushMode::Patient };
         Some(self.snapshot_builder(pace))
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        self.snapshot_builder(Pace::AtOnce)
+        self.snapshot_builder(FlushMode::AtOnce)
     }
 
     /// Replaces the state atomically: a crash leaves the old state or the new one, never a mix.

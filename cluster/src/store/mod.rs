@@ -30,19 +30,21 @@ mod checkpoints;
 mod core;
 mod directory;
 mod error;
+mod flush_stagger;
 mod flusher;
 mod identity;
 mod layout;
 mod log;
-mod log_facts;
 mod log_files;
+mod log_metadata;
 mod log_size;
 mod log_state;
 mod machine;
 mod manifest;
+mod monitoring;
 mod open;
+mod peer_acks;
 mod persist;
-mod promises;
 mod quarantine;
 mod reader;
 pub(crate) mod removed;
@@ -57,12 +59,10 @@ pub(crate) mod stall;
 mod steps;
 mod synced;
 pub(crate) mod tap;
-pub(crate) mod tap_notes;
+pub(crate) mod tap_changes;
 #[cfg(test)]
 pub(crate) mod tests;
-mod turns;
 mod view;
-mod watching;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -77,7 +77,7 @@ use tokio::sync::watch;
 
 use self::core::Core;
 use crate::error::StartError;
-use crate::raft::{Member, Promise, StoredMembership};
+use crate::raft::{Member, PersistedAck, StoredMembership};
 use crate::wire::stored::stored_membership_to_stored;
 use applier::Applier;
 use changes::Changes;
@@ -90,7 +90,7 @@ pub use flusher::StorageCounts;
 pub(crate) use identity::NodeIdentity;
 pub(crate) use log::LogStore;
 pub(crate) use machine::Machine;
-pub(crate) use promises::{PromisesFile, PromisesFound};
+pub(crate) use peer_acks::{LoadedPeerAcks, PeerAcksFile};
 pub(crate) use snapshot::{IncomingSnapshot, SnapshotData, SnapshotFile};
 pub use view::View;
 
@@ -228,21 +228,21 @@ impl Store {
     }
 
     /// Returns this node's term and last entry, for comparison with the votes and acks that it sent earlier.
-    pub(crate) fn promise(&self) -> Promise {
+    pub(crate) fn promise(&self) -> PersistedAck {
         let log = self.core.log();
         // A vote that is still being written counts. That vote is set before a new leader truncates
         // the log, so a shorter log always comes with the higher term.
         let term = log.promised.map_or(0, |vote| vote.leader_id.term);
-        Promise { term, acknowledged: log.last_id() }
+        PersistedAck { term, acknowledged: log.last_id() }
     }
 
     /// Opens the file that records the other nodes' persisted votes and acks. Blocks.
     ///
     /// # Errors
     /// The disk failed.
-    pub(crate) fn promises(&self) -> Result<(PromisesFile, PromisesFound), StartError> {
+    pub(crate) fn promises(&self) -> Result<(PeerAcksFile, LoadedPeerAcks), StartError> {
         let directory = &self.core.directory;
-        directory.check(PromisesFile::open(&directory.promises()), "open its `promises` file")
+        directory.check(PeerAcksFile::open(&directory.promises()), "open its `promises` file")
     }
 
     /// Returns the applied index of the newest view. A reader may see that view before

@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::core::Core;
 use super::error::StoreError;
+use super::flush_stagger::FlushStagger;
 use super::steps::step;
-use super::turns::Turns;
 use crate::blocking::blocking;
 
 /// How long a snapshot waits for RocksDB to flush automatically. Under load a memtable soon fills, and an
@@ -31,7 +31,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(250);
 
 /// Whether RocksDB is given time to flush rows automatically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Pace {
+pub(super) enum FlushMode {
     /// Wait up to [`PATIENCE`] before requesting a flush.
     Patient,
     /// Request a flush immediately.
@@ -43,14 +43,18 @@ pub(super) struct Persistence {
     /// Held while the state is flushed to SST files or replaced by a snapshot, so that no flush combines one
     /// generation's rows with another generation's position.
     pub generation: tokio::sync::Mutex<()>,
-    pub turns: Turns,
+    pub turns: FlushStagger,
     /// Canceled when the node stops, which makes snapshot builders flush without waiting.
     pub ending: CancellationToken,
 }
 
 impl Persistence {
     pub(super) fn new() -> Self {
-        Self { generation: Default::default(), turns: Turns::new(), ending: Default::default() }
+        Self {
+            generation: Default::default(),
+            turns: FlushStagger::new(),
+            ending: Default::default(),
+        }
     }
 }
 
@@ -59,12 +63,12 @@ pub(super) async fn persisted_up_to(
     core: &Arc<Core>,
     persistence: &Arc<Persistence>,
     index: u64,
-    pace: Pace,
+    pace: FlushMode,
 ) -> Result<(), StoreError> {
     let Persistence { generation, ending, .. } = &**persistence;
     let mut waited = Duration::ZERO;
     while core.database.persisted()? < index {
-        if pace == Pace::AtOnce || waited >= PATIENCE || ending.is_cancelled() {
+        if pace == FlushMode::AtOnce || waited >= PATIENCE || ending.is_cancelled() {
             let _guard = generation.lock().await;
             let (core, persistence) = (core.clone(), persistence.clone());
             let persisted = blocking(move || persist(&core, &persistence, index));

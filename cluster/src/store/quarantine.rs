@@ -20,9 +20,9 @@ pub(super) const RESTORE: &str = "there is no other node: keep this data directo
 
 /// Holds the first corruption that any reader of the store detects.
 #[derive(Clone)]
-pub(super) struct Damage(Arc<watch::Sender<Option<String>>>);
+pub(super) struct CorruptionSignal(Arc<watch::Sender<Option<String>>>);
 
-impl Damage {
+impl CorruptionSignal {
     pub(super) fn new() -> Self {
         Self(Arc::new(watch::Sender::new(None)))
     }

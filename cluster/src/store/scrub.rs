@@ -22,7 +22,7 @@ const PACE_BYTES: u64 = 256 << 10;
 
 /// The amount of data that a scrub pass has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Scrubbed {
+pub(crate) struct ScrubStats {
     pub rows: u64,
     pub bytes: u64,
     pub log_entries: u64,
@@ -42,7 +42,7 @@ pub(crate) enum ScrubFailure {
 }
 
 /// The rate limit and cancellation check of a scrub pass.
-pub(crate) struct Pace<'p> {
+pub(crate) struct ScrubThrottle<'p> {
     bytes_per_second: u64,
     stop: &'p (dyn Fn() -> bool + Sync),
     bytes: u64,
@@ -50,7 +50,7 @@ pub(crate) struct Pace<'p> {
     begin: Instant,
 }
 
-impl<'p> Pace<'p> {
+impl<'p> ScrubThrottle<'p> {
     pub(crate) fn new(bytes_per_second: u64, stop: &'p (dyn Fn() -> bool + Sync)) -> Self {
         let bytes_per_second = bytes_per_second.max(1);
         Self { bytes_per_second, stop, bytes: 0, unpaid: 0, begin: Instant::now() }
@@ -77,8 +77,8 @@ impl<'p> Pace<'p> {
 
 impl Store {
     /// Reads all stored data once. Blocks until the pass is complete.
-    pub(crate) fn scrub(&self, pace: &mut Pace<'_>) -> Result<Scrubbed, ScrubFailure> {
-        let mut done = Scrubbed::default();
+    pub(crate) fn scrub(&self, pace: &mut ScrubThrottle<'_>) -> Result<ScrubStats, ScrubFailure> {
+        let mut done = ScrubStats::default();
         self.scrub_state(pace, &mut done)?;
         self.scrub_log(pace, &mut done)?;
         self.scrub_meta()?;
@@ -86,7 +86,11 @@ impl Store {
         Ok(done)
     }
 
-    fn scrub_state(&self, pace: &mut Pace<'_>, done: &mut Scrubbed) -> Result<(), ScrubFailure> {
+    fn scrub_state(
+        &self,
+        pace: &mut ScrubThrottle<'_>,
+        done: &mut ScrubStats,
+    ) -> Result<(), ScrubFailure> {
         let view = self.view();
         done.index = view.applied_index();
         let mut sums = StateHash::default();
@@ -121,7 +125,11 @@ impl Store {
         Ok(())
     }
 
-    fn scrub_log(&self, pace: &mut Pace<'_>, done: &mut Scrubbed) -> Result<(), ScrubFailure> {
+    fn scrub_log(
+        &self,
+        pace: &mut ScrubThrottle<'_>,
+        done: &mut ScrubStats,
+    ) -> Result<(), ScrubFailure> {
         for segment in self.core.database.log.whole().map_err(failed)? {
             let (entries, bytes) = segment.check().map_err(failed)?;
             done.log_entries += entries;

@@ -9,7 +9,7 @@ use tokio_util::task::TaskTracker;
 
 use super::directory::Directory;
 use super::error::StoreError;
-use super::log_size::KeptLog;
+use super::log_size::LogRetention;
 use super::steps::step;
 
 /// State shared by all snapshots of one store.
@@ -19,7 +19,7 @@ pub(super) struct SnapshotWork {
     pub loading: Arc<tokio::sync::Mutex<()>>,
     /// Snapshots that are being built.
     pub builders: TaskTracker,
-    pub kept_log: KeptLog,
+    pub kept_log: LogRetention,
     temporary_files: AtomicU64,
 }
 

@@ -45,12 +45,12 @@ impl Default for SyncWatch {
 }
 
 /// Marks the flusher as busy until dropped.
-pub(crate) struct Working<'w> {
+pub(crate) struct BusyGuard<'w> {
     watch: &'w SyncWatch,
     outermost: bool,
 }
 
-impl Drop for Working<'_> {
+impl Drop for BusyGuard<'_> {
     fn drop(&mut self) {
         if self.outermost {
             self.watch.since.store(0, Ordering::Release);
@@ -60,10 +60,10 @@ impl Drop for Working<'_> {
 
 impl SyncWatch {
     /// Records that the flusher has started working. Any delay after this counts toward a stall.
-    pub(crate) fn enter(&self) -> Working<'_> {
+    pub(crate) fn enter(&self) -> BusyGuard<'_> {
         let now = self.start.elapsed().as_millis() as u64 + 1;
         let entered = self.since.compare_exchange(0, now, Ordering::AcqRel, Ordering::Acquire);
-        Working { watch: self, outermost: entered.is_ok() }
+        BusyGuard { watch: self, outermost: entered.is_ok() }
     }
 
     /// Measures one sync.

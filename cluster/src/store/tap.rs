@@ -4,7 +4,7 @@ use std::sync::{Arc, PoisonError};
 
 use super::applier::Applier;
 use super::core::Core;
-use super::tap_notes::{KeyDepth, Notes, Touched};
+use super::tap_changes::{KeyDepth, TapChanges, Touched};
 use super::{Store, View};
 
 /// Makes the store record written rows until dropped. A store has one tap, so a new one replaces the old.
@@ -27,7 +27,7 @@ impl Tap {
         let mut notes = self.applier.tap.lock().unwrap_or_else(PoisonError::into_inner);
         let view = self.core.view();
         let through = view.applied_index();
-        let old = notes.replace(Notes {
+        let old = notes.replace(TapChanges {
             depth: Arc::downgrade(&self.depth),
             through,
             touched: Touched::new(),

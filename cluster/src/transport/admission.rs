@@ -73,9 +73,9 @@ const NOTICE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Rate-limits a log message.
 #[derive(Debug, Default)]
-pub(crate) struct Notice(Mutex<Option<Instant>>);
+pub(crate) struct LogRateLimiter(Mutex<Option<Instant>>);
 
-impl Notice {
+impl LogRateLimiter {
     /// Whether the message may be logged now. Returns `true` at most once per interval.
     pub(crate) fn due(&self) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -134,7 +134,7 @@ pub(crate) struct Admission {
     identity: Arc<Identity>,
     retired: Arc<Retired>,
     health: Arc<Health>,
-    notice: Arc<Notice>,
+    notice: Arc<LogRateLimiter>,
 }
 
 impl Admission {
@@ -212,7 +212,9 @@ mod tests {
 
     use tonic::Code;
 
-    use super::{Admission, Notice, Retired, address, foreign_cluster, reached_node, removed_node};
+    use super::{
+        Admission, LogRateLimiter, Retired, address, foreign_cluster, reached_node, removed_node,
+    };
     use crate::health::Health;
     use crate::identity::Identity;
 
@@ -267,7 +269,7 @@ mod tests {
 
     #[test]
     fn notice_is_not_repeated_immediately() {
-        let notice = Notice::default();
+        let notice = LogRateLimiter::default();
         assert!(notice.due());
         assert!(!notice.due());
     }

@@ -31,7 +31,7 @@ type Append = AppendEntriesRequest<TypeConfig>;
 
 /// The commit index that was sent to followers, and the index that their reads wait for.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Told(Arc<Positions>);
+pub(crate) struct SentCommitIndex(Arc<Positions>);
 
 #[derive(Debug, Default)]
 struct Positions {
@@ -43,7 +43,7 @@ struct Positions {
     more_needed: Arc<Notify>,
 }
 
-impl Told {
+impl SentCommitIndex {
     pub(crate) fn index(&self) -> u64 {
         self.0.told.load(Ordering::SeqCst)
     }
@@ -70,9 +70,9 @@ fn committed(request: &Append) -> u64 {
 
 /// The requests of one append stream, without empty appends that the next request makes
 /// redundant.
-pub(super) struct WithEntries<S: Stream> {
+pub(super) struct PiggybackCommits<S: Stream> {
     requests: Fuse<S>,
-    told: Told,
+    told: SentCommitIndex,
     held: Option<Held>,
     /// One timer serves many held requests, most of which are superseded before their deadline.
     timer: Pin<Box<Sleep>>,
@@ -84,8 +84,8 @@ struct Held {
     needed: Pin<Box<OwnedNotified>>,
 }
 
-impl<S: Stream> WithEntries<S> {
-    pub(super) fn new(requests: S, told: Told) -> Self {
+impl<S: Stream> PiggybackCommits<S> {
+    pub(super) fn new(requests: S, told: SentCommitIndex) -> Self {
         let requests = requests.fuse();
         Self { requests, told, held: None, timer: Box::pin(sleep(Duration::ZERO)) }
     }
@@ -96,7 +96,7 @@ impl<S: Stream> WithEntries<S> {
             Some(held) => held.request = request,
             None => {
                 let until = Instant::now() + HOLD;
-                // The subscription precedes the check in `poll_release`, so no call of `Told::need`
+                // The subscription precedes the check in `poll_release`, so no call of `SentCommitIndex::need`
                 // is missed.
                 let needed = Box::pin(self.told.0.more_needed.clone().notified_owned());
                 self.held = Some(Held { request, until, needed });
@@ -129,7 +129,7 @@ impl<S: Stream> WithEntries<S> {
     }
 }
 
-impl<S: Stream<Item = Append> + Unpin> Stream for WithEntries<S> {
+impl<S: Stream<Item = Append> + Unpin> Stream for PiggybackCommits<S> {
     type Item = Append;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Append>> {
@@ -178,10 +178,11 @@ mod tests {
         }
     }
 
-    fn stream() -> (mpsc::Sender<Append>, Told, WithEntries<ReceiverStream<Append>>) {
+    fn stream() -> (mpsc::Sender<Append>, SentCommitIndex, PiggybackCommits<ReceiverStream<Append>>)
+    {
         let (sender, requests) = mpsc::channel(10);
-        let told = Told::default();
-        let sent = WithEntries::new(ReceiverStream::new(requests), told.clone());
+        let told = SentCommitIndex::default();
+        let sent = PiggybackCommits::new(ReceiverStream::new(requests), told.clone());
         (sender, told, sent)
     }
 
@@ -226,7 +227,7 @@ mod tests {
                 Some(request(0, 5)),
                 |next| async move { Some((next?, None)) },
             );
-        let mut sent = WithEntries::new(Box::pin(once), Told::default());
+        let mut sent = PiggybackCommits::new(Box::pin(once), SentCommitIndex::default());
         let begun = Instant::now();
         assert!(sent.next().await.is_some() && sent.next().await.is_none());
         assert_eq!(begun.elapsed(), Duration::ZERO);

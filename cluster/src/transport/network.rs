@@ -20,9 +20,9 @@ use openraft::{OptionalSend, RaftNetworkFactory};
 use peat_gateway_proto::cluster as proto;
 use tonic::{Response, Status, Streaming};
 
-use super::commits::{Told, WithEntries};
+use super::commits::{PiggybackCommits, SentCommitIndex};
+use super::peer_acks::{Follower, PeerAcks};
 use super::peers::{Lane, Peer, Peers};
-use super::promises::{Follower, Promises};
 use super::snapshot;
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, SENT_MAX, answers_when_sent, planted};
@@ -49,22 +49,22 @@ type StreamAppendStream<'s> =
 /// Creates the clients through which openraft calls other nodes.
 pub(crate) struct Network {
     peers: Arc<Peers>,
-    told: Told,
-    promises: Promises,
+    told: SentCommitIndex,
+    promises: PeerAcks,
 }
 
 impl Network {
     pub(crate) fn new(peers: Arc<Peers>) -> Self {
-        Self { peers, told: Told::default(), promises: Promises::default() }
+        Self { peers, told: SentCommitIndex::default(), promises: PeerAcks::default() }
     }
 
     /// Returns the shared record of the commit index that the clients send.
-    pub(crate) fn told(&self) -> Told {
+    pub(crate) fn told(&self) -> SentCommitIndex {
         self.told.clone()
     }
 
     /// Returns the shared record of the votes and acks that the clients receive.
-    pub(crate) fn promises(&self) -> Promises {
+    pub(crate) fn promises(&self) -> PeerAcks {
         self.promises.clone()
     }
 
@@ -92,7 +92,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 /// A Raft client for one node.
 pub(crate) struct PeerClient {
     peers: Arc<Peers>,
-    told: Told,
+    told: SentCommitIndex,
     follower: Arc<Follower>,
     node_id: u64,
     /// The node's address when this client was created. openraft keeps the client when the node moves,
@@ -119,7 +119,7 @@ impl PeerClient {
         let follower = self.follower.clone();
         #[cfg(any(test, feature = "mutants"))]
         let (taken, all_taken) = tokio::sync::mpsc::channel(SENT_MAX);
-        let messages = WithEntries::new(input, told.clone()).map(move |request| {
+        let messages = PiggybackCommits::new(input, told.clone()).map(move |request| {
             #[cfg(any(test, feature = "mutants"))]
             taken
                 .try_send(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id))

@@ -67,7 +67,7 @@ impl Peers {
                     node_id,
                     address: address.to_owned(),
                     channels: Default::default(),
-                    foreign: admission::Notice::default(),
+                    foreign: admission::LogRateLimiter::default(),
                 });
                 known.insert(node_id, peer.clone());
                 peer
@@ -101,7 +101,7 @@ pub(crate) struct Peer {
     node_id: u64,
     address: String,
     channels: [OnceLock<Channel>; LANES],
-    foreign: admission::Notice,
+    foreign: admission::LogRateLimiter,
 }
 
 impl Peer {

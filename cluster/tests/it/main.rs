@@ -7,7 +7,7 @@ mod admission;
 mod backup;
 mod membership;
 mod nodes;
-mod set_back;
+mod rollback;
 mod stop;
 mod support;
 mod versions;

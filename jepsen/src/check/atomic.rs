@@ -15,14 +15,14 @@ struct Tenant<'h> {
     /// The log index at which each entity was created.
     made: BTreeMap<&'h str, u64>,
     /// Reads that found the record.
-    present: Vec<Look<'h>>,
+    present: Vec<EntityRead<'h>>,
     /// Reads that missed a record created before the read began.
-    missing: Vec<Look<'h>>,
+    missing: Vec<EntityRead<'h>>,
     deleted: Option<(u64, u64)>,
 }
 
 #[derive(Clone, Copy)]
-struct Look<'h> {
+struct EntityRead<'h> {
     entity: &'h str,
     began: u64,
     ended: u64,
@@ -64,8 +64,8 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
     finding.needs_something()
 }
 
-fn look<'h>(operation: &Operation<'h>, seen: &'h EntitySeen) -> Look<'h> {
-    Look {
+fn look<'h>(operation: &Operation<'h>, seen: &'h EntitySeen) -> EntityRead<'h> {
+    EntityRead {
         entity: &seen.entity,
         began: operation.began(),
         ended: operation.ended(),

@@ -72,7 +72,7 @@ fn is_absence(step: &Step) -> bool {
 }
 
 /// A change that a client observed.
-struct Known<'s> {
+struct ObservedChange<'s> {
     /// The value written; `None` for a deletion.
     value: Option<&'s str>,
     event: u64,
@@ -81,9 +81,9 @@ struct Known<'s> {
 fn register(key: &str, steps: &[Step], finding: &mut Finding) {
     let writers: BTreeMap<&str, &Step> =
         steps.iter().filter_map(|step| Some((step.written()?, step))).collect();
-    let mut changes: BTreeMap<u64, Known<'_>> = BTreeMap::new();
+    let mut changes: BTreeMap<u64, ObservedChange<'_>> = BTreeMap::new();
     let mut note = |at: u64, value, event, finding: &mut Finding| {
-        let known = changes.entry(at).or_insert(Known { value, event });
+        let known = changes.entry(at).or_insert(ObservedChange { value, event });
         if known.value != value {
             let (one, other) = (shown(known.value), shown(value));
             let says = format!("{key}: {one} and {other} both at index {at}");
@@ -143,7 +143,7 @@ fn origin(key: &str, value: &str, read: &Step, writer: Option<&Step>, finding: &
 fn preconditions(
     key: &str,
     step: &Step,
-    changes: &BTreeMap<u64, Known<'_>>,
+    changes: &BTreeMap<u64, ObservedChange<'_>>,
     steps: &[Step],
     finding: &mut Finding,
 ) {

@@ -83,25 +83,25 @@ pub struct Switch {
 }
 
 /// A frame in flight.
-struct Late {
+struct DelayedFrame {
     due: Instant,
     number: u64,
     to: usize,
     frame: Vec<u8>,
 }
 
-impl PartialEq for Late {
+impl PartialEq for DelayedFrame {
     fn eq(&self, other: &Self) -> bool {
         self.number == other.number
     }
 }
-impl Eq for Late {}
-impl PartialOrd for Late {
+impl Eq for DelayedFrame {}
+impl PartialOrd for DelayedFrame {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
-impl Ord for Late {
+impl Ord for DelayedFrame {
     /// Orders in reverse, so that a max-heap yields the earliest frame first.
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         (other.due, other.number).cmp(&(self.due, self.number))
@@ -122,7 +122,7 @@ impl Switch {
         let places = self.devices.len();
         let mut traffic: Vec<Vec<Traffic>> =
             (0..places).map(|_| (0..places).map(|_| Traffic::default()).collect()).collect();
-        let mut late: BinaryHeap<Late> = BinaryHeap::new();
+        let mut late: BinaryHeap<DelayedFrame> = BinaryHeap::new();
         let mut buffer = vec![0; FRAME_BYTES_MAX];
         let mut number = 0;
         loop {
@@ -143,14 +143,14 @@ impl Switch {
                             number += 1;
                             let mut frame = frame.to_vec();
                             self.spoil(&links[from][to], &mut frame);
-                            late.push(Late { due, number, to, frame });
+                            late.push(DelayedFrame { due, number, to, frame });
                         }
                     }
                 }
             }
             let now = Instant::now();
             while late.peek().is_some_and(|late| late.due <= now) {
-                if let Some(Late { to, frame, .. }) = late.pop() {
+                if let Some(DelayedFrame { to, frame, .. }) = late.pop() {
                     // A frame for a namespace that is gone is lost, as on an unplugged cable.
                     (&self.devices[to]).write_all(&frame).ok();
                 }

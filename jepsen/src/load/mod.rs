@@ -58,26 +58,26 @@ impl Crew {
 }
 
 /// The classified outcome of one request.
-pub(crate) struct Ordered {
+pub(crate) struct RequestOutcome {
     pub(crate) kind: Kind,
     pub(crate) answer: Answer,
     pub(crate) error: Option<String>,
 }
 
 /// Sends a request once, and classifies the outcome.
-pub(crate) fn order(client: &mut Client, request: &Request<'_>) -> Ordered {
+pub(crate) fn order(client: &mut Client, request: &Request<'_>) -> RequestOutcome {
     match client.send(request) {
-        Ok(answer) if answer.status < 300 => Ordered { kind: Kind::Ok, answer, error: None },
+        Ok(answer) if answer.status < 300 => RequestOutcome { kind: Kind::Ok, answer, error: None },
         Ok(answer) => {
             let kind = if answer.is_unknown() { Kind::Info } else { Kind::Fail };
-            Ordered { kind, error: Some(answer.summary()), answer }
+            RequestOutcome { kind, error: Some(answer.summary()), answer }
         }
         Err(silence) => {
             let kind = match silence {
                 Silence::NotSent(_) => Kind::Fail,
                 Silence::Lost(_) => Kind::Info,
             };
-            Ordered { kind, answer: Answer::default(), error: Some(silence.to_string()) }
+            RequestOutcome { kind, answer: Answer::default(), error: Some(silence.to_string()) }
         }
     }
 }

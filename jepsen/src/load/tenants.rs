@@ -31,7 +31,7 @@ type Things = Arc<Mutex<Vec<(String, String, String)>>>;
 /// A thread can't be spawned.
 pub fn add(crew: &mut Crew, places: usize, recorder: &Recorder, random: &mut Random) -> Result<()> {
     let things = Things::default();
-    let mut maker = Maker {
+    let mut maker = TenantWriter {
         client: Client::new(Cluster::address(0), ADMIN_TOKEN, PATIENCE),
         recorder: recorder.clone(),
         random: Random::seeded(random.number()),
@@ -76,7 +76,7 @@ fn any(places: usize, random: &mut Random) -> usize {
     usize::try_from(random.below(places as u64)).unwrap_or(0)
 }
 
-struct Maker {
+struct TenantWriter {
     client: Client,
     recorder: Recorder,
     random: Random,
@@ -86,7 +86,7 @@ struct Maker {
     sent: u64,
 }
 
-impl Maker {
+impl TenantWriter {
     /// Creates one tenant with its records, then deletes it.
     fn live(&mut self) {
         self.number += 1;

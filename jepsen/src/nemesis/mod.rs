@@ -8,8 +8,8 @@
 //! A fault is *installed*, *skipped* with a reason, or *indeterminate*. A skipped fault is never silently
 //! ignored: the run's verdict is `unknown` if the fault was required.
 
-mod around;
 mod disks;
+mod environment;
 mod links;
 mod members;
 mod processes;
@@ -240,8 +240,8 @@ fn install(world: &World, planned: &Planned, lasts: Duration, random: &mut Rando
         Class::BadLink => links::bad(world, random),
         Class::Membership => members::membership(world, lasts, random),
         Class::TransferStorm => members::transfer_storm(),
-        Class::Clock => around::clock(world, random),
-        Class::Sink => around::sink(world, random),
+        Class::Clock => environment::clock(world, random),
+        Class::Sink => environment::sink(world, random),
     }
 }
 

@@ -1,16 +1,16 @@
 //! The self-contained HTML report of a run. It needs no server and no external scripts.
 
-mod figures;
 mod operations;
 pub mod overview;
 mod results;
+mod statistics;
 mod timeline;
 
 use crate::check::{Finding, Problem, Verdict};
 use crate::history::{Event, What};
 
-pub use figures::{Fault, Figures, Led, Second};
 pub use results::Results;
+pub use statistics::{Fault, Figures, Led, Second};
 
 /// Maximum number of events shown in full for one problem.
 const EVENTS_SHOWN_MAX: usize = 6;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::figures::Figures;
+use super::statistics::Figures;
 use crate::check::{Finding, Verdict};
 use crate::settings::Settings;
 

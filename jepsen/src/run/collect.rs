@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use anyhow::{Context, Result};
 
-use super::setup::{ORG, Parts};
+use super::setup::{ORG, Testbed};
 use crate::harness::network::Place;
 use crate::harness::{audit, files};
 use crate::history::{CanaryScan, Event, ProcessSeen, What};
@@ -15,7 +15,7 @@ use crate::random::Random;
 /// Maximum number of organization audit chains that are read from one node each.
 const CHAINS_MAX: usize = 60;
 
-pub(super) fn everything(parts: &Parts, random: &mut Random) -> Result<()> {
+pub(super) fn everything(parts: &Testbed, random: &mut Random) -> Result<()> {
     let recorder = &parts.recorder;
     for written in parts.field.truth().context("read what mesh nodes have written")? {
         recorder.saw("mesh", What::Written(written));
@@ -34,7 +34,7 @@ pub(super) fn everything(parts: &Parts, random: &mut Random) -> Result<()> {
 
 /// Reads the cluster's and the observed organization's audit chains from every node, and other
 /// chains from one node each.
-fn chains(parts: &Parts, random: &mut Random) {
+fn chains(parts: &Testbed, random: &mut Random) {
     let mut places: Vec<_> = (0..parts.cluster.places()).collect();
     // A node that returned neither of the first two chains is down, which other checkers report.
     // Querying it again would cost a timeout for each organization.
@@ -59,7 +59,7 @@ fn chains(parts: &Parts, random: &mut Random) {
 }
 
 /// Records a node's copy of an audit chain, and returns whether the node responded.
-fn note_chain(parts: &Parts, place: Place, name: &str) -> bool {
+fn note_chain(parts: &Testbed, place: Place, name: &str) -> bool {
     match audit::chain(&parts.cluster, place, name) {
         Ok(page) => {
             parts.recorder.saw("audit", What::Audit(page));
@@ -73,7 +73,7 @@ fn note_chain(parts: &Parts, place: Place, name: &str) -> bool {
     }
 }
 
-fn secrets(parts: &Parts) -> Result<()> {
+fn secrets(parts: &Testbed) -> Result<()> {
     let found =
         |found: BTreeSet<String>| found.into_iter().filter(|name| !name.is_empty()).collect();
     let mut scans = Vec::new();
@@ -102,7 +102,7 @@ fn secrets(parts: &Parts) -> Result<()> {
     Ok(())
 }
 
-fn logs(parts: &Parts) -> Result<()> {
+fn logs(parts: &Testbed) -> Result<()> {
     for place in 0..parts.cluster.places() {
         let node = parts.cluster.node(place);
         let bytes =

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::setup::{FORMATION, ORG, Parts};
+use super::setup::{FORMATION, ORG, Testbed};
 use crate::harness::webhook::content_hash;
 use crate::history::ContentSeen;
 
@@ -14,7 +14,7 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// A device's file can't be read, or the API doesn't return a document.
-pub(super) fn read(parts: &Parts) -> Result<Vec<ContentSeen>> {
+pub(super) fn read(parts: &Testbed) -> Result<Vec<ContentSeen>> {
     let mut seen = Vec::new();
     for (document, held) in parts.field.latest()? {
         let path = format!("/orgs/{ORG}/formations/{FORMATION}/documents/{document}");

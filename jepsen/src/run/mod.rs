@@ -29,7 +29,7 @@ use crate::random::Random;
 use crate::report::{self, Results};
 use crate::settings::Settings;
 
-use setup::Parts;
+use setup::Testbed;
 
 /// Performs a run and checks its history. Must be called inside the namespaces.
 ///
@@ -58,7 +58,7 @@ pub fn run(settings: &Settings, directory: &Path) -> Result<Results> {
 /// Sets the run up and drives all of its phases, recording the history.
 fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result<()> {
     let mut random = Random::seeded(settings.seed);
-    let parts = Parts::make(settings, directory, recorder.clone(), &mut random)?;
+    let parts = Testbed::make(settings, directory, recorder.clone(), &mut random)?;
     let enter = |name: &str| recorder.saw("harness", What::Phase(name.to_owned()));
     let mut clients = Crew::new();
     registers::add(

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use super::setup::{ORG, Parts};
+use super::setup::{ORG, Testbed};
 use super::{Settings, content, phase};
 use crate::harness::patience::until;
 use crate::history::{Event, Kind, What};
@@ -20,7 +20,12 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(60);
 const AFTERWARDS: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) fn wait(parts: &Parts, clients: Crew, world: &World, settings: &Settings) -> Result<()> {
+pub(super) fn wait(
+    parts: &Testbed,
+    clients: Crew,
+    world: &World,
+    settings: &Settings,
+) -> Result<()> {
     let whole = until(WELL_LIMIT, PAUSE, || whole(parts, settings));
     std::thread::sleep(AFTERWARDS);
     let last_changes = parts.recorder.look(changes_since_healing);
@@ -62,7 +67,7 @@ fn changes_since_healing(events: &[Event]) -> usize {
 }
 
 /// Checks that every node is a responsive voter, and that one of them is the leader.
-fn whole(parts: &Parts, settings: &Settings) -> Result<()> {
+fn whole(parts: &Testbed, settings: &Settings) -> Result<()> {
     let members = parts.cluster.members(PAUSE)?;
     let mut places: Vec<_> = members
         .iter()
@@ -89,7 +94,7 @@ fn whole(parts: &Parts, settings: &Settings) -> Result<()> {
 }
 
 /// Checks that the API has the latest version of every latest-only document.
-fn converged(parts: &Parts) -> Result<()> {
+fn converged(parts: &Testbed) -> Result<()> {
     match content::read(parts)?.into_iter().find(|seen| seen.shown != seen.held) {
         Some(seen) => bail!("the API doesn't have the latest version of {}", seen.document),
         None => Ok(()),
@@ -97,7 +102,7 @@ fn converged(parts: &Parts) -> Result<()> {
 }
 
 /// Checks that the webhook has received every change of every document, and that no sink is lagging.
-fn delivered(parts: &Parts) -> Result<()> {
+fn delivered(parts: &Testbed) -> Result<()> {
     let truth = parts.field.truth()?;
     let arrived: HashSet<String> = parts.recorder.look(|events| {
         let change = |event: &Event| match &event.what {
@@ -121,7 +126,7 @@ fn delivered(parts: &Parts) -> Result<()> {
     Ok(())
 }
 
-fn equal(parts: &Parts, world: &World) -> Result<()> {
+fn equal(parts: &Testbed, world: &World) -> Result<()> {
     let members = world.cluster.members(PAUSE)?;
     watch::note(&members, &parts.cluster, &parts.recorder);
     let first = members.first().context("no members")?;

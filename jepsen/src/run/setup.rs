@@ -33,7 +33,7 @@ const SIGNING_KEY: &[u8; 32] = b"canary-webhook-secret-0123456789";
 const NATS_PASSWORD: &str = "canary-nats-password-77d0";
 
 /// The cluster, sinks and mesh nodes of a run, which are stopped when this value is dropped.
-pub(super) struct Parts {
+pub(super) struct Testbed {
     pub(super) recorder: Recorder,
     pub(super) cluster: Arc<Cluster>,
     pub(super) receiver: Receiver,
@@ -44,7 +44,7 @@ pub(super) struct Parts {
     pub(super) sinks: Vec<(String, String)>,
 }
 
-impl Parts {
+impl Testbed {
     pub(super) fn make(
         settings: &Settings,
         directory: &Path,

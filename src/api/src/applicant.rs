@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use super::bearer::bearer;
 use super::client_certificate::ClientChain;
-use super::request::{Body, Order};
+use super::request::{Body, WriteRequest};
 use crate::shapes::applicant::{EnrollBody, signature};
 use crate::shapes::certificates::public_key;
 
@@ -18,9 +18,9 @@ pub(super) fn applicant(
     (org, app): (&str, &str),
     headers: &HeaderMap,
     handshake: Option<&ClientChain>,
-    order: Order<Body<EnrollBody>>,
+    order: WriteRequest<Body<EnrollBody>>,
 ) -> Result<(Applicant, Proof), Error> {
-    let Order { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = order;
     let proof = Proof { timestamp_ms: body.timestamp_ms, signature: signature(&body.signature)? };
     // Any other bearer token is a proxy's or an operator's secret, and must not reach a tenant's provider.
     let own_token = bearer(headers).filter(|shown| is_token(shown)).map(str::to_owned);

@@ -10,9 +10,10 @@ use utoipa_axum::routes;
 
 use super::Api;
 use super::request::{
-    Ask, Body, BodyOrNothing, Ids, Order, PageQuery, Pairs, Parameters, cursor_after,
+    Body, Ids, OptionalBody, PageQuery, Parameters, QueryPairs, ReadRequest, WriteRequest,
+    cursor_after,
 };
-use super::response::{Answer, Shown};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::certificates::{
     CertificateBody, CertificateView, RegistrationBody, RevocationBody, RevocationView,
     RevokedView, Rights, encoded, public_key,
@@ -42,7 +43,7 @@ struct CertificatesQuery {
 }
 
 impl Parameters for CertificatesQuery {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
         let expiring_within_ms = pairs.number("expiring_within_ms")?;
         let PageQuery { limit, cursor } = PageQuery::take(pairs, headers)?;
         Ok(Self { limit, cursor, expiring_within_ms })
@@ -60,13 +61,13 @@ impl Parameters for CertificatesQuery {
 async fn list_certificates(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: Ask<CertificatesQuery>,
-) -> Answer<Vec<CertificateView>> {
+    ask: ReadRequest<CertificatesQuery>,
+) -> HandlerResult<Vec<CertificateView>> {
     let CertificatesQuery { limit, cursor, expiring_within_ms } = ask.parameters;
     let service = &api.service;
     if let Some(within_ms) = expiring_within_ms {
         let reply = service.expiring_certificates(&ask.call, &org, &app, within_ms, limit).await?;
-        return Ok(Shown::of(reply, |found| found.into_iter().map(Into::into).collect()));
+        return Ok(ApiResponse::of(reply, |found| found.into_iter().map(Into::into).collect()));
     }
     let reply = service.certificates(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
@@ -74,7 +75,7 @@ async fn list_certificates(
         let cursor = cursor_after(last.node_id.as_str());
         format!("/orgs/{org}/formations/{app}/certificates?limit={limit}&cursor={cursor}")
     });
-    let shown = Shown::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    let shown = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
     Ok(shown.followed_by(next))
 }
 
@@ -89,9 +90,9 @@ async fn list_certificates(
 async fn issue_certificate(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    order: Order<Body<CertificateBody>>,
-) -> Answer<CertificateView> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<CertificateBody>>,
+) -> HandlerResult<CertificateView> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let key = match (&body.public_key, body.derive_key) {
         (Some(given), false) => public_key(given)?,
         (None, true) => api.service.key_of_node_name(&call, (&org, &app), &body.node_id).await?,
@@ -112,7 +113,7 @@ async fn issue_certificate(
         validity_ms: body.certificate_validity_ms.or_else(|| body.derive_key.then_some(0)),
     };
     let reply = api.service.issue_certificate(&call, &org, &app, new).await?;
-    Ok(created(&org, &app, Shown::of(reply, Into::into)))
+    Ok(created(&org, &app, ApiResponse::of(reply, Into::into)))
 }
 
 /// Registers a certificate that was signed by a device with permission to enroll others.
@@ -126,15 +127,19 @@ async fn issue_certificate(
 async fn register_certificate(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    order: Order<Body<RegistrationBody>>,
-) -> Answer<CertificateView> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<RegistrationBody>>,
+) -> HandlerResult<CertificateView> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let signed = encoded(&body.certificate)?;
     let reply = api.service.register_certificate(&call, &org, &app, signed).await?;
-    Ok(created(&org, &app, Shown::of(reply, Into::into)))
+    Ok(created(&org, &app, ApiResponse::of(reply, Into::into)))
 }
 
-fn created(org: &str, app: &str, shown: Shown<CertificateView>) -> Shown<CertificateView> {
+fn created(
+    org: &str,
+    app: &str,
+    shown: ApiResponse<CertificateView>,
+) -> ApiResponse<CertificateView> {
     let node = shown.value().map(|view| view.peer_id.clone()).unwrap_or_default();
     // A node ID that would need escaping is omitted from the location; the client already knows the ID.
     shown.created(&format!("/orgs/{org}/formations/{app}/certificates/{node}"))
@@ -151,10 +156,10 @@ fn created(org: &str, app: &str, shown: Shown<CertificateView>) -> Shown<Certifi
 async fn get_certificate(
     State(api): State<Api>,
     Ids((org, app, node)): Ids<(String, String, String)>,
-    ask: Ask<()>,
-) -> Answer<CertificateView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<CertificateView> {
     let reply = api.service.certificate(&ask.call, &org, &app, &node).await?;
-    Ok(Shown::of(reply, Into::into))
+    Ok(ApiResponse::of(reply, Into::into))
 }
 
 /// Revokes a device's certificate. Its key stays revoked for as long as the formation exists.
@@ -169,13 +174,13 @@ async fn get_certificate(
 async fn revoke_certificate(
     State(api): State<Api>,
     Ids((org, app, node)): Ids<(String, String, String)>,
-    order: Order<BodyOrNothing<RevocationBody>>,
-) -> Answer<RevokedView> {
-    let Order { call, body: BodyOrNothing(body), .. } = order;
+    order: WriteRequest<OptionalBody<RevocationBody>>,
+) -> HandlerResult<RevokedView> {
+    let WriteRequest { call, body: OptionalBody(body), .. } = order;
     let key = body.public_key.as_deref().map(public_key).transpose()?;
     let revoking = Revoking { reason: body.reason, eject: body.eject, key };
     let reply = api.service.revoke_certificate(&call, &org, &app, &node, revoking).await?;
-    Ok(Shown::of(reply, |(certificate, others)| RevokedView {
+    Ok(ApiResponse::of(reply, |(certificate, others)| RevokedView {
         certificate: certificate.map(Into::into),
         others,
     }))
@@ -192,8 +197,8 @@ async fn revoke_certificate(
 async fn list_revocations(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: Ask<PageQuery>,
-) -> Answer<Vec<RevocationView>> {
+    ask: ReadRequest<PageQuery>,
+) -> HandlerResult<Vec<RevocationView>> {
     let PageQuery { limit, cursor } = ask.parameters;
     let service = &api.service;
     let reply = service.revocations(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
@@ -202,6 +207,6 @@ async fn list_revocations(
         let cursor = cursor_after(&last.subject.to_string());
         format!("/orgs/{org}/formations/{app}/revocations?limit={limit}&cursor={cursor}")
     });
-    let shown = Shown::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    let shown = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
     Ok(shown.followed_by(next))
 }

@@ -6,8 +6,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ask, Body, Empty, Order};
-use super::response::{Answer, Shown};
+use super::request::{Body, Empty, ReadRequest, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::cluster::{ClusterView, SettingsPatch, SettingsView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -19,18 +19,18 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 /// Returns the nodes and the leader. Queries every node; one that doesn't respond within 1 s is `down`.
 #[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = ClusterView)))]
-async fn get_cluster(State(api): State<Api>, ask: Ask<()>) -> Answer<ClusterView> {
+async fn get_cluster(State(api): State<Api>, ask: ReadRequest<()>) -> HandlerResult<ClusterView> {
     let reply = api.service.cluster_status(&ask.call).await?;
     let index = reply.value.membership.index;
     let restored = api.service.restored(&ask.call).await?;
-    Ok(Shown::of(reply, |status| ClusterView::of(status, restored)).tagged(index))
+    Ok(ApiResponse::of(reply, |status| ClusterView::of(status, restored)).tagged(index))
 }
 
 /// Allows a restored cluster to deliver events and observe meshes. A restored cluster waits for this
 /// request because its backup lacks later revocations and deliveries. The request is idempotent.
 #[utoipa::path(post, path = "/cluster/release", tag = "cluster", responses((status = 204)))]
-async fn release_cluster(State(api): State<Api>, order: Order<Empty>) -> Answer<()> {
-    Ok(Shown::nothing(api.service.release_restored(&order.call).await?))
+async fn release_cluster(State(api): State<Api>, order: WriteRequest<Empty>) -> HandlerResult<()> {
+    Ok(ApiResponse::nothing(api.service.release_restored(&order.call).await?))
 }
 
 /// Returns the cluster-wide settings.
@@ -40,8 +40,8 @@ async fn release_cluster(State(api): State<Api>, order: Order<Empty>) -> Answer<
     tag = "cluster",
     responses((status = 200, body = SettingsView))
 )]
-async fn get_settings(State(api): State<Api>, ask: Ask<()>) -> Answer<SettingsView> {
-    Ok(Shown::of(api.service.settings(&ask.call).await?, SettingsView::from))
+async fn get_settings(State(api): State<Api>, ask: ReadRequest<()>) -> HandlerResult<SettingsView> {
+    Ok(ApiResponse::of(api.service.settings(&ask.call).await?, SettingsView::from))
 }
 
 /// Updates the cluster settings. Omitted fields keep their values.
@@ -54,8 +54,8 @@ async fn get_settings(State(api): State<Api>, ask: Ask<()>) -> Answer<SettingsVi
 )]
 async fn update_settings(
     State(api): State<Api>,
-    order: Order<Body<SettingsPatch>>,
-) -> Answer<SettingsView> {
+    order: WriteRequest<Body<SettingsPatch>>,
+) -> HandlerResult<SettingsView> {
     let Body(patch) = order.body;
     let changes = UpdateSettings {
         idempotency_retention_ms: patch.idempotency_retention_ms,
@@ -64,5 +64,5 @@ async fn update_settings(
         releases_restored: None,
     };
     let reply = api.service.update_settings(&order.call, changes).await?;
-    Ok(Shown::of(reply, SettingsView::from))
+    Ok(ApiResponse::of(reply, SettingsView::from))
 }

@@ -159,7 +159,7 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let Server { router, limits, shutdown } = server;
-    let asked = Arc::new(Asked::new(limits));
+    let asked = Arc::new(IdleTracker::new(limits));
     let of_http1 = asked.clone();
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         if request.version() <= Version::HTTP_11 {
@@ -175,7 +175,7 @@ where
         let answer = router.clone().call(request.map(Body::new));
         async move { Ok::<_, Infallible>(answer.await.unwrap_or_else(|never| match never {})) }
     });
-    let started = Started { streams: Arc::default(), asked: asked.clone() };
+    let started = StreamExecutor { streams: Arc::default(), asked: asked.clone() };
     let mut builder = auto::Builder::new(started.clone());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(limits.idle_timeout);
     builder
@@ -185,7 +185,7 @@ where
         .keep_alive_interval(limits.keep_alive)
         .keep_alive_timeout(limits.keep_alive);
     let connection = builder.serve_connection(TokioIo::new(Unvectored(stream)), service);
-    let mut served = std::pin::pin!(Served {
+    let mut served = std::pin::pin!(ConnectionDriver {
         connection: Some(Box::pin(connection)),
         started,
         streams: FuturesUnordered::new(),
@@ -241,7 +241,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Unvectored<S> {
 }
 
 /// Tracks in-flight requests to enforce the idle timeout, which neither protocol detection nor HTTP/2 provides.
-struct Asked {
+struct IdleTracker {
     limits: Limits,
     began: Instant,
     /// The number of in-flight HTTP/2 streams. Stays at 1 for HTTP/1.1, which has its own idle timeout.
@@ -250,7 +250,7 @@ struct Asked {
     last_ms: AtomicU64,
 }
 
-impl Asked {
+impl IdleTracker {
     fn new(limits: Limits) -> Self {
         let (under_way, last_ms) = (AtomicUsize::new(0), AtomicU64::new(0));
         Self { limits, began: Instant::now(), under_way, last_ms }
@@ -284,16 +284,16 @@ impl Asked {
 }
 
 /// A guard that counts a stream as in flight until it is dropped.
-struct UnderWay(Arc<Asked>);
+struct InFlightGuard(Arc<IdleTracker>);
 
-impl UnderWay {
-    fn on(asked: &Arc<Asked>) -> Self {
+impl InFlightGuard {
+    fn on(asked: &Arc<IdleTracker>) -> Self {
         asked.under_way.fetch_add(1, Ordering::Relaxed);
         Self(asked.clone())
     }
 }
 
-impl Drop for UnderWay {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         let elapsed_ms = self.0.began.elapsed().as_millis() as u64;
         self.0.last_ms.store(elapsed_ms + 1, Ordering::Relaxed);
@@ -303,20 +303,20 @@ impl Drop for UnderWay {
 
 /// An executor that collects a connection's new streams, so that the connection's task can poll them.
 #[derive(Clone)]
-struct Started {
+struct StreamExecutor {
     streams: Arc<Mutex<Vec<BoxFuture<'static, ()>>>>,
-    asked: Arc<Asked>,
+    asked: Arc<IdleTracker>,
 }
 
-impl Started {
+impl StreamExecutor {
     fn take(&self) -> Vec<BoxFuture<'static, ()>> {
         std::mem::take(&mut *self.streams.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Started {
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
-        let under_way = UnderWay::on(&self.asked);
+        let under_way = InFlightGuard::on(&self.asked);
         // A handler panic becomes an error response, so a panic here comes from a body that is already
         // streaming. Dropping the stream resets it.
         let stream = AssertUnwindSafe(stream).catch_unwind().map(move |ended| {
@@ -330,14 +330,14 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for Started {
 }
 
 /// A connection with its streams.
-struct Served<C> {
+struct ConnectionDriver<C> {
     /// `None` once the connection has closed.
     connection: Option<Pin<Box<C>>>,
-    started: Started,
+    started: StreamExecutor,
     streams: FuturesUnordered<BoxFuture<'static, ()>>,
 }
 
-impl<C, E: std::fmt::Display> Future for Served<C>
+impl<C, E: std::fmt::Display> Future for ConnectionDriver<C>
 where
     C: Future<Output = Result<(), E>>,
 {
@@ -365,7 +365,7 @@ where
     }
 }
 
-impl<C> Drop for Served<C> {
+impl<C> Drop for ConnectionDriver<C> {
     fn drop(&mut self) {
         // A stream holds its executor, so one that was never polled would keep itself alive.
         drop(self.started.take());

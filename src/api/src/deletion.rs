@@ -6,8 +6,8 @@ use peat_gateway_control::removal::{Part, Removal};
 use utoipa::IntoParams;
 
 use super::Api;
-use super::request::{Empty, OrderWith, Pairs, Parameters, invalid_parameter};
-use super::response::{Answer, Shown};
+use super::request::{Empty, Parameters, QueryPairs, WriteRequestWithQuery, invalid_parameter};
+use super::response::{ApiResponse, HandlerResult};
 
 /// Whether a deletion is a dry run.
 #[derive(IntoParams)]
@@ -19,7 +19,7 @@ pub(super) struct DryRun {
 }
 
 impl Parameters for DryRun {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         let dry_run = pairs.take("dry_run").map_or(Ok(false), |text| text.parse());
         Ok(Self {
             dry_run: dry_run
@@ -29,7 +29,7 @@ impl Parameters for DryRun {
 }
 
 /// A delete request.
-pub(super) type Deletion = OrderWith<Empty, DryRun>;
+pub(super) type Deletion = WriteRequestWithQuery<Empty, DryRun>;
 
 /// Deletes a part of an organization, or counts what that would remove.
 pub(super) async fn delete(
@@ -37,13 +37,15 @@ pub(super) async fn delete(
     org: &str,
     part: Part,
     deletion: Deletion,
-) -> Answer<Removal> {
-    let OrderWith(order, DryRun { dry_run }) = deletion;
+) -> HandlerResult<Removal> {
+    let WriteRequestWithQuery(order, DryRun { dry_run }) = deletion;
     let (service, call, revision) = (&api.service, &order.call, order.expected_revision);
     if dry_run {
-        return Ok(Shown::of(service.removal(call, org, part, revision).await?, |removal| removal));
+        return Ok(ApiResponse::of(service.removal(call, org, part, revision).await?, |removal| {
+            removal
+        }));
     }
-    Ok(Shown::nothing(match part {
+    Ok(ApiResponse::nothing(match part {
         Part::Whole => service.delete_organization(call, org, revision).await?,
         Part::Formation(app) => service.delete_formation(call, org, &app, revision).await?,
         Part::Sink(sink) => service.delete_sink(call, org, &sink, revision).await?,

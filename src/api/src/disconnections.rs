@@ -8,8 +8,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ask, Ids, Pairs, Parameters, invalid_parameter};
-use super::response::{Answer, Shown};
+use super::request::{Ids, Parameters, QueryPairs, ReadRequest, invalid_parameter};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::certificates::public_key;
 use crate::shapes::formations::Access;
 
@@ -33,7 +33,7 @@ struct ActionQuery {
 }
 
 impl Parameters for ActionQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         let access = pairs.take("mesh_access").map(|text| serde_json::from_value(text.into()));
         let eject = pairs.take("eject").map_or(Ok(false), |text| text.parse());
         Ok(Self {
@@ -75,9 +75,9 @@ impl ActionQuery {
 async fn list_affected_devices(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: Ask<ActionQuery>,
-) -> Answer<Vec<AffectedDevice>> {
+    ask: ReadRequest<ActionQuery>,
+) -> HandlerResult<Vec<AffectedDevice>> {
     let action = ask.parameters.action()?;
     let reply = api.service.affected_devices(&ask.call, (&org, &app), action).await?;
-    Ok(Shown::of(reply, |devices| devices))
+    Ok(ApiResponse::of(reply, |devices| devices))
 }

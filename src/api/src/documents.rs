@@ -5,16 +5,17 @@ use axum::http::{HeaderMap, Uri};
 use peat_gateway_control::Error;
 use peat_gateway_control::documents::history::DocumentChange;
 use peat_gateway_control::documents::listing::{DocumentCounts, Position, Selection, SummaryView};
-use peat_gateway_control::documents::{DocumentView, Form, Reading};
+use peat_gateway_control::documents::{DocumentView, Form, ReadOptions};
 use peat_gateway_state::ids::DocumentKey;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
 use super::request::{
-    Ask, Ids, PageQuery, Pairs, Parameters, continued, cursor_after, invalid_parameter, limit,
+    Ids, PageQuery, Parameters, QueryPairs, ReadRequest, continued, cursor_after,
+    invalid_parameter, limit,
 };
-use super::response::{Answer, Shown};
+use super::response::{ApiResponse, HandlerResult};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -25,7 +26,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 /// Takes a parameter that has two valid values, and returns whether it is set to the non-default one.
-fn deviates(pairs: &mut Pairs, name: &str, [default, other]: [&str; 2]) -> Result<bool, Error> {
+fn deviates(
+    pairs: &mut QueryPairs,
+    name: &str,
+    [default, other]: [&str; 2],
+) -> Result<bool, Error> {
     match pairs.take(name) {
         Some(word) if word == other => Ok(true),
         Some(word) if word != default => {
@@ -48,7 +53,7 @@ struct SelectionQuery {
 }
 
 impl Parameters for SelectionQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self {
             collection: pairs.take("collection").filter(|name| !name.is_empty()),
             prefix: pairs.take("prefix"),
@@ -77,7 +82,7 @@ struct OrderQuery {
 }
 
 impl Parameters for OrderQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self { newest_first: deviates(pairs, "order", ["key", "newest"])? })
     }
 }
@@ -98,7 +103,7 @@ struct ReadingQuery {
 }
 
 impl Parameters for ReadingQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         let form =
             if deviates(pairs, "form", ["said", "stored"])? { Form::Stored } else { Form::Said };
         Ok(Self {
@@ -121,7 +126,7 @@ struct ChangesQuery {
 }
 
 impl Parameters for ChangesQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self { before: pairs.number("before")?, limit: limit(pairs)? })
     }
 }
@@ -138,8 +143,8 @@ async fn list_documents(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    ask: Ask<(SelectionQuery, (OrderQuery, PageQuery))>,
-) -> Answer<Vec<SummaryView>> {
+    ask: ReadRequest<(SelectionQuery, (OrderQuery, PageQuery))>,
+) -> HandlerResult<Vec<SummaryView>> {
     let (selection, (OrderQuery { newest_first }, PageQuery { limit, cursor })) = ask.parameters;
     let position = match newest_first {
         true => Position::NewestFirst(cursor.as_deref().map(time_and_key).transpose()?),
@@ -151,7 +156,7 @@ async fn list_documents(
         let time = if newest_first { format!("{} ", last.last_modified) } else { String::new() };
         continued(&uri, "cursor", cursor_after(&format!("{time}{}", last.doc_id)))
     });
-    Ok(Shown::of(reply, |page| page.items).followed_by(next))
+    Ok(ApiResponse::of(reply, |page| page.items).followed_by(next))
 }
 
 fn time_and_key(cursor: &str) -> Result<(u64, DocumentKey), Error> {
@@ -172,10 +177,10 @@ fn time_and_key(cursor: &str) -> Result<(u64, DocumentKey), Error> {
 async fn count_documents(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: Ask<SelectionQuery>,
-) -> Answer<DocumentCounts> {
+    ask: ReadRequest<SelectionQuery>,
+) -> HandlerResult<DocumentCounts> {
     let reply = api.service.count_documents(&ask.call, (&org, &app), ask.parameters.into()).await?;
-    Ok(Shown::of(reply, |counts| counts))
+    Ok(ApiResponse::of(reply, |counts| counts))
 }
 
 /// Returns a document with its content. Percent-encode the key; a `/` in it is `%2F`.
@@ -189,8 +194,8 @@ async fn count_documents(
 async fn get_document(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    ask: Ask<ReadingQuery>,
-) -> Answer<DocumentView> {
+    ask: ReadRequest<ReadingQuery>,
+) -> HandlerResult<DocumentView> {
     let ReadingQuery { form, heads, fields } = ask.parameters;
     let heads: Result<_, _> = heads
         .iter()
@@ -200,10 +205,11 @@ async fn get_document(
     let heads = heads.map_err(|_| {
         invalid_parameter("heads", "must be comma-separated hashes of 64 hexadecimal digits")
     })?;
-    let reading = Reading { form, heads, with_fields: fields };
-    Ok(Shown::of(api.service.document(&ask.call, &org, &app, &key, reading).await?, |document| {
-        document
-    }))
+    let reading = ReadOptions { form, heads, with_fields: fields };
+    Ok(ApiResponse::of(
+        api.service.document(&ask.call, &org, &app, &key, reading).await?,
+        |document| document,
+    ))
 }
 
 /// Lists a document's changes, newest first. A deleted document has none.
@@ -218,8 +224,8 @@ async fn list_document_changes(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
     uri: Uri,
-    ask: Ask<ChangesQuery>,
-) -> Answer<Vec<DocumentChange>> {
+    ask: ReadRequest<ChangesQuery>,
+) -> HandlerResult<Vec<DocumentChange>> {
     let ChangesQuery { before, limit } = ask.parameters;
     let reply = api.service.document_changes(&ask.call, (&org, &app), &key, before, limit).await?;
     let next = reply
@@ -227,5 +233,5 @@ async fn list_document_changes(
         .last()
         .filter(|last| last.number > 1)
         .map(|last| continued(&uri, "before", last.number));
-    Ok(Shown::of(reply, |changes| changes).followed_by(next))
+    Ok(ApiResponse::of(reply, |changes| changes).followed_by(next))
 }

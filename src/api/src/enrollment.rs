@@ -13,11 +13,11 @@ use utoipa_axum::routes;
 
 use super::Api;
 use super::applicant::applicant;
-use super::asker::Asker;
 use super::client_certificate::ClientChain;
 use super::problem::Failure;
-use super::request::{Ask, Body, BodyOrNothing, Ids, Order, PageQuery, cursor_after};
-use super::response::{Answer, Shown};
+use super::request::{Body, Ids, OptionalBody, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use super::request_context::RequestContext;
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::applicant::{EnrollBody, signature};
 use crate::shapes::certificates::{CertificateView, encoded};
 use crate::shapes::enrollment::{
@@ -56,11 +56,11 @@ pub(super) fn check_not_denied(request: &EnrollmentRequest) -> Result<(), Error>
 async fn enroll(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    Extension(asker): Extension<Asker>,
+    Extension(asker): Extension<RequestContext>,
     handshake: Option<Extension<ClientChain>>,
     headers: HeaderMap,
-    order: Result<Order<Body<EnrollBody>>, Failure>,
-) -> Answer<EnrolledView> {
+    order: Result<WriteRequest<Body<EnrollBody>>, Failure>,
+) -> HandlerResult<EnrolledView> {
     let (applicant, proof) = order
         .and_then(|order| Ok(applicant((&org, &app), &headers, handshake.as_deref(), order)?))
         .inspect_err(|_| api.service.device_refused(&asker.source, &org))?;
@@ -68,7 +68,7 @@ async fn enroll(
     let pending = match value {
         Admission::Enrolled(enrolled) => {
             return Ok(
-                Shown::of(Reply { value: *enrolled, index }, EnrolledView::enrolled).secret()
+                ApiResponse::of(Reply { value: *enrolled, index }, EnrolledView::enrolled).secret()
             );
         }
         Admission::Waiting(request) => {
@@ -78,12 +78,13 @@ async fn enroll(
         Admission::Unapproved { slow_down: false } => EnrolledView::pending(Decision::Pending, 0),
         Admission::Unapproved { slow_down: true } => EnrolledView::pending(Decision::SlowDown, 0),
     };
-    Ok(Shown::of(Reply { value: pending, index }, |view| view).with_status(StatusCode::ACCEPTED))
+    Ok(ApiResponse::of(Reply { value: pending, index }, |view| view)
+        .with_status(StatusCode::ACCEPTED))
 }
 
 /// Converts a renewal request for the service.
-fn renewal(org: &str, app: &str, order: Order<Body<RenewBody>>) -> Result<Renewal, Error> {
-    let Order { call, body: Body(body), .. } = order;
+fn renewal(org: &str, app: &str, order: WriteRequest<Body<RenewBody>>) -> Result<Renewal, Error> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     Ok(Renewal {
         org: org.to_owned(),
         app: app.to_owned(),
@@ -106,14 +107,14 @@ fn renewal(org: &str, app: &str, order: Order<Body<RenewBody>>) -> Result<Renewa
 async fn renew_certificate(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    Extension(asker): Extension<Asker>,
-    order: Result<Order<Body<RenewBody>>, Failure>,
-) -> Answer<CertificateView> {
+    Extension(asker): Extension<RequestContext>,
+    order: Result<WriteRequest<Body<RenewBody>>, Failure>,
+) -> HandlerResult<CertificateView> {
     let renewal = order
         .and_then(|order| Ok(renewal(&org, &app, order)?))
         .inspect_err(|_| api.service.device_refused(&asker.source, &org))?;
     let reply = api.service.renew_certificate(renewal).await?;
-    Ok(Shown::of(reply, CertificateView::renewed))
+    Ok(ApiResponse::of(reply, CertificateView::renewed))
 }
 
 /// Lists the enrollment requests that are pending approval or were denied.
@@ -127,8 +128,8 @@ async fn renew_certificate(
 async fn list_enrollment_requests(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: Ask<PageQuery>,
-) -> Answer<Vec<EnrollmentRequestView>> {
+    ask: ReadRequest<PageQuery>,
+) -> HandlerResult<Vec<EnrollmentRequestView>> {
     let PageQuery { limit, cursor } = ask.parameters;
     let service = &api.service;
     let reply =
@@ -138,7 +139,7 @@ async fn list_enrollment_requests(
         let cursor = cursor_after(&last.subject.to_string());
         format!("/orgs/{org}/formations/{app}/enrollments?limit={limit}&cursor={cursor}")
     });
-    let shown = Shown::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    let shown = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
     Ok(shown.followed_by(next))
 }
 
@@ -153,11 +154,11 @@ async fn list_enrollment_requests(
 async fn approve_enrollment(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    order: Order<Body<ApprovalBody>>,
-) -> Answer<CertificateView> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<ApprovalBody>>,
+) -> HandlerResult<CertificateView> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let reply = api.service.approve_enrollment(&call, &org, &app, &key, body.parse()?).await?;
-    Ok(Shown::of(reply, Into::into))
+    Ok(ApiResponse::of(reply, Into::into))
 }
 
 /// Denies a pending device. The device's requests return the denial for 7 days.
@@ -171,9 +172,9 @@ async fn approve_enrollment(
 async fn deny_enrollment(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    order: Order<BodyOrNothing<DenialBody>>,
-) -> Answer<EnrollmentRequestView> {
-    let Order { call, body: BodyOrNothing(body), .. } = order;
+    order: WriteRequest<OptionalBody<DenialBody>>,
+) -> HandlerResult<EnrollmentRequestView> {
+    let WriteRequest { call, body: OptionalBody(body), .. } = order;
     let reply = api.service.deny_enrollment(&call, &org, &app, &key, body.reason).await?;
-    Ok(Shown::of(reply, Into::into))
+    Ok(ApiResponse::of(reply, Into::into))
 }

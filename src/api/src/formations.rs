@@ -12,8 +12,8 @@ use utoipa_axum::routes;
 
 use super::Api;
 use super::deletion::{Deletion, DryRun, delete};
-use super::request::{Ask, Body, Empty, Ids, Order, PageQuery, cursor_after};
-use super::response::{Answer, Shown};
+use super::request::{Body, Empty, Ids, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::formations::{CredentialsView, FormationBody, FormationPatch, FormationView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -25,10 +25,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_mesh_credentials))
 }
 
-fn shown(api: &Api, reply: Reply<Formation>) -> Shown<FormationView> {
+fn shown(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
     let revision = reply.value.revision;
     let addresses = api.service.mesh_addresses();
-    Shown::of(reply, |formation| FormationView::of(formation, addresses)).tagged(revision)
+    ApiResponse::of(reply, |formation| FormationView::of(formation, addresses)).tagged(revision)
 }
 
 /// Lists an organization's formations by ID.
@@ -42,8 +42,8 @@ fn shown(api: &Api, reply: Reply<Formation>) -> Shown<FormationView> {
 async fn list_formations(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: Ask<PageQuery>,
-) -> Answer<Vec<FormationView>> {
+    ask: ReadRequest<PageQuery>,
+) -> HandlerResult<Vec<FormationView>> {
     let PageQuery { limit, cursor } = ask.parameters;
     let reply = api.service.formations(&ask.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
@@ -53,7 +53,7 @@ async fn list_formations(
     });
     let addresses = api.service.mesh_addresses();
     let show = |formation| FormationView::of(formation, addresses);
-    Ok(Shown::of(reply, |page| page.items.into_iter().map(show).collect()).followed_by(next))
+    Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(show).collect()).followed_by(next))
 }
 
 /// Creates a formation with its root of trust.
@@ -67,8 +67,8 @@ async fn list_formations(
 async fn create_formation(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<FormationBody>>,
-) -> Answer<FormationView> {
+    order: WriteRequest<Body<FormationBody>>,
+) -> HandlerResult<FormationView> {
     let Body(body) = order.body;
     let location = format!("/orgs/{org}/formations/{}", body.app_id);
     let new = NewFormation {
@@ -102,8 +102,8 @@ async fn create_formation(
 async fn get_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<FormationView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<FormationView> {
     Ok(shown(&api, api.service.formation(&ask.call, &org, &app).await?))
 }
 
@@ -118,9 +118,9 @@ async fn get_formation(
 async fn update_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    order: Order<Body<FormationPatch>>,
-) -> Answer<FormationView> {
-    let Order { call, body: Body(body), expected_revision } = order;
+    order: WriteRequest<Body<FormationPatch>>,
+) -> HandlerResult<FormationView> {
+    let WriteRequest { call, body: Body(body), expected_revision } = order;
     let changes = FormationChanges {
         enrollment_policy: body.enrollment_policy.map(EnrollmentPolicy::from),
         status: None,
@@ -144,7 +144,7 @@ async fn delete_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     deletion: Deletion,
-) -> Answer<Removal> {
+) -> HandlerResult<Removal> {
     delete(&api, &org, Part::Formation(app), deletion).await
 }
 
@@ -158,8 +158,8 @@ async fn delete_formation(
 async fn suspend_formation(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<FormationView> {
+    order: WriteRequest<Empty>,
+) -> HandlerResult<FormationView> {
     set_status(&api, &ids, order, FormationStatus::Suspended).await
 }
 
@@ -173,18 +173,18 @@ async fn suspend_formation(
 async fn resume_formation(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<FormationView> {
+    order: WriteRequest<Empty>,
+) -> HandlerResult<FormationView> {
     set_status(&api, &ids, order, FormationStatus::Active).await
 }
 
 async fn set_status(
     api: &Api,
     (org, app): &(String, String),
-    order: Order<Empty>,
+    order: WriteRequest<Empty>,
     status: FormationStatus,
-) -> Answer<FormationView> {
-    let Order { call, expected_revision, .. } = order;
+) -> HandlerResult<FormationView> {
+    let WriteRequest { call, expected_revision, .. } = order;
     let changes = FormationChanges { status: Some(status), ..FormationChanges::default() };
     let service = &api.service;
     Ok(shown(api, service.update_formation(&call, org, app, expected_revision, changes).await?))
@@ -200,8 +200,8 @@ async fn set_status(
 async fn get_mesh_credentials(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<CredentialsView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<CredentialsView> {
     let reply = api.service.mesh_credentials(&ask.call, &org, &app).await?;
-    Ok(Shown::of(reply, CredentialsView::from).secret())
+    Ok(ApiResponse::of(reply, CredentialsView::from).secret())
 }

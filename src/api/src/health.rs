@@ -10,8 +10,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::asker::Asker;
 use super::problem::Failure;
+use super::request_context::RequestContext;
 use crate::shapes::health::{HealthStatus, HealthView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -81,7 +81,7 @@ async fn health(State(api): State<Api>) -> Json<HealthView> {
 )]
 async fn metrics(
     State(api): State<Api>,
-    Extension(asker): Extension<Asker>,
+    Extension(asker): Extension<RequestContext>,
 ) -> Result<Response, Failure> {
     let node = api.service.local_status();
     let ready = api.ready().is_ok();

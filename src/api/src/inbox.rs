@@ -10,9 +10,11 @@ use sha2::{Digest, Sha256};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::reach::{ReachQuery, paged, word};
-use super::request::{Ask, Body, Empty, Ids, Order, PageQuery, Pairs, Parameters};
-use super::response::{Answer, Shown};
+use super::request::{
+    Body, Empty, Ids, PageQuery, Parameters, QueryPairs, ReadRequest, WriteRequest,
+};
+use super::response::{ApiResponse, HandlerResult};
+use super::scope::{ScopeQuery, paged, word};
 use super::{Api, problem};
 use crate::shapes::enrollment::EnrollmentRequestView;
 use crate::shapes::inbox::{
@@ -43,7 +45,7 @@ struct StateQuery {
 }
 
 impl Parameters for StateQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self { state: pairs.take("state").map(|text| word("state", &text)).transpose()? })
     }
 }
@@ -53,14 +55,14 @@ impl Parameters for StateQuery {
     get,
     path = "/enrollments",
     tag = "enrollment",
-    params(ReachQuery, StateQuery, PageQuery),
+    params(ScopeQuery, StateQuery, PageQuery),
     responses((status = 200, body = [InboxEntry]))
 )]
 async fn list_all_enrollments(
     State(api): State<Api>,
     uri: Uri,
-    ask: Ask<(ReachQuery, StateQuery, PageQuery)>,
-) -> Answer<Vec<InboxEntry>> {
+    ask: ReadRequest<(ScopeQuery, StateQuery, PageQuery)>,
+) -> HandlerResult<Vec<InboxEntry>> {
     let (reach, StateQuery { state }, page) = ask.parameters;
     let reply = api
         .service
@@ -75,13 +77,17 @@ async fn list_all_enrollments(
     get,
     path = "/enrollments/counts",
     tag = "enrollment",
-    params(ReachQuery),
+    params(ScopeQuery),
     responses((status = 200, body = InboxCounts))
 )]
-async fn count_enrollments(State(api): State<Api>, ask: Ask<ReachQuery>) -> Answer<InboxCounts> {
-    Ok(Shown::of(api.service.inbox_counts(&ask.call, ask.parameters.into()).await?, |counts| {
-        counts
-    }))
+async fn count_enrollments(
+    State(api): State<Api>,
+    ask: ReadRequest<ScopeQuery>,
+) -> HandlerResult<InboxCounts> {
+    Ok(ApiResponse::of(
+        api.service.inbox_counts(&ask.call, ask.parameters.into()).await?,
+        |counts| counts,
+    ))
 }
 
 /// Approves or denies several devices. Each decision succeeds or fails independently, and the results are
@@ -95,9 +101,9 @@ async fn count_enrollments(State(api): State<Api>, ask: Ask<ReachQuery>) -> Answ
 )]
 async fn decide_enrollments(
     State(api): State<Api>,
-    order: Order<Body<DecisionsBody>>,
-) -> Answer<Vec<DecisionResult>> {
-    let Order { call, body: Body(DecisionsBody { decisions }), .. } = order;
+    order: WriteRequest<Body<DecisionsBody>>,
+) -> HandlerResult<Vec<DecisionResult>> {
+    let WriteRequest { call, body: Body(DecisionsBody { decisions }), .. } = order;
     Reach::default().authorize(&call.caller, Operation::DecideEnrollment)?;
     if decisions.len() > DECISIONS_MAX {
         let detail = format!(
@@ -111,7 +117,7 @@ async fn decide_enrollments(
         .map(|(number, one)| decide(&api, part_of(&call, number), one));
     let (indexes, value): (Vec<u64>, Vec<_>) = deciding.buffered(DECIDING_MAX).unzip().await;
     let index = indexes.into_iter().fold(api.service.applied_index(), u64::max);
-    Ok(Shown::of(Reply { value, index }, |results| results))
+    Ok(ApiResponse::of(Reply { value, index }, |results| results))
 }
 
 /// Derives a separate idempotency key for each decision, so that a retry applies only the remaining ones.
@@ -157,7 +163,10 @@ async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionRes
 async fn reopen_enrollment(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    order: Order<Empty>,
-) -> Answer<EnrollmentRequestView> {
-    Ok(Shown::of(api.service.reopen_enrollment(&order.call, &org, &app, &key).await?, Into::into))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<EnrollmentRequestView> {
+    Ok(ApiResponse::of(
+        api.service.reopen_enrollment(&order.call, &org, &app, &key).await?,
+        Into::into,
+    ))
 }

@@ -8,8 +8,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ask, Body, Empty, Ids, Order, Pairs, Parameters};
-use super::response::{Answer, Shown};
+use super::request::{Body, Empty, Ids, Parameters, QueryPairs, ReadRequest, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::jobs::JobBody;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -27,30 +27,43 @@ struct OwnerQuery {
 }
 
 impl Parameters for OwnerQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self { org_id: pairs.take("org_id") })
     }
 }
 
 /// Lists the last 50 jobs of an organization or of the cluster, newest first.
 #[utoipa::path(get, path = "/jobs", tag = "jobs", params(OwnerQuery), responses((status = 200, body = [JobView])))]
-async fn list_jobs(State(api): State<Api>, ask: Ask<OwnerQuery>) -> Answer<Vec<JobView>> {
-    Ok(Shown::of(api.service.jobs(&ask.call, ask.parameters.org_id.as_deref()).await?, |jobs| jobs))
+async fn list_jobs(
+    State(api): State<Api>,
+    ask: ReadRequest<OwnerQuery>,
+) -> HandlerResult<Vec<JobView>> {
+    Ok(ApiResponse::of(
+        api.service.jobs(&ask.call, ask.parameters.org_id.as_deref()).await?,
+        |jobs| jobs,
+    ))
 }
 
 /// Starts the verification of an audit chain, or a backup.
 #[utoipa::path(post, path = "/jobs", tag = "jobs", request_body = JobBody, responses((status = 201, body = JobView)))]
-async fn start_job(State(api): State<Api>, order: Order<Body<JobBody>>) -> Answer<JobView> {
+async fn start_job(
+    State(api): State<Api>,
+    order: WriteRequest<Body<JobBody>>,
+) -> HandlerResult<JobView> {
     let Body(JobBody { kind, org_id }) = order.body;
     let reply = api.service.start_job(&order.call, kind, org_id.as_deref()).await?;
     let location = format!("/jobs/{}", reply.value.job_id);
-    Ok(Shown::of(reply, |job| job).created(&location))
+    Ok(ApiResponse::of(reply, |job| job).created(&location))
 }
 
 /// Returns a job and its progress.
 #[utoipa::path(get, path = "/jobs/{job_id}", tag = "jobs", responses((status = 200, body = JobView)))]
-async fn get_job(State(api): State<Api>, Ids(id): Ids<String>, ask: Ask<()>) -> Answer<JobView> {
-    Ok(Shown::of(api.service.job(&ask.call, &id).await?, |job| job))
+async fn get_job(
+    State(api): State<Api>,
+    Ids(id): Ids<String>,
+    ask: ReadRequest<()>,
+) -> HandlerResult<JobView> {
+    Ok(ApiResponse::of(api.service.job(&ask.call, &id).await?, |job| job))
 }
 
 /// Cancels a redrive or a verification. Dead letters that are already in flight may still be delivered.
@@ -58,7 +71,7 @@ async fn get_job(State(api): State<Api>, Ids(id): Ids<String>, ask: Ask<()>) -> 
 async fn cancel_job(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: Order<Empty>,
-) -> Answer<JobView> {
-    Ok(Shown::of(api.service.cancel_job(&order.call, &id).await?, |job| job))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<JobView> {
+    Ok(ApiResponse::of(api.service.cancel_job(&order.call, &id).await?, |job| job))
 }

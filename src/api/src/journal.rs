@@ -20,8 +20,8 @@ use utoipa_axum::routes;
 use super::Api;
 use super::layers::INDEX;
 use super::problem::Failure;
-use super::request::{Ask, Ids, Pairs, Parameters, invalid_parameter, limit};
-use super::response::{Answer, Shown};
+use super::request::{Ids, Parameters, QueryPairs, ReadRequest, invalid_parameter, limit};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::journal::EventView;
 
 /// Interval between keep-alive comments on an idle stream, so that proxies keep it open.
@@ -44,7 +44,7 @@ pub(super) struct JournalQuery {
 }
 
 impl Parameters for JournalQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         let after = pairs.number("after")?.unwrap_or_default();
         Ok(Self { after, limit: limit(pairs)? })
     }
@@ -60,7 +60,7 @@ pub(super) struct StreamQuery {
 }
 
 impl Parameters for StreamQuery {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
         let after = pairs.number("after")?;
         let last = match headers.get("last-event-id") {
             Some(last) => {
@@ -85,8 +85,8 @@ impl Parameters for StreamQuery {
 async fn get_journal(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: Ask<JournalQuery>,
-) -> Answer<Vec<EventView>> {
+    ask: ReadRequest<JournalQuery>,
+) -> HandlerResult<Vec<EventView>> {
     let JournalQuery { after, limit } = ask.parameters;
     let reply = api.service.journal(&ask.call, &org, after, limit).await?;
     let head = reply.value.head;
@@ -94,7 +94,7 @@ async fn get_journal(
     let next = last
         .filter(|last| *last < head)
         .map(|last| format!("/orgs/{org}/journal?after={last}&limit={limit}"));
-    Ok(Shown::of(reply, |tail| tail.events.into_iter().map(EventView::from).collect())
+    Ok(ApiResponse::of(reply, |tail| tail.events.into_iter().map(EventView::from).collect())
         .followed_by(next))
 }
 
@@ -110,12 +110,13 @@ async fn get_journal(
 async fn follow_journal(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: Ask<StreamQuery>,
+    ask: ReadRequest<StreamQuery>,
 ) -> Result<Response, Failure> {
     let place = api.service.capacity().streams.take()?;
     let reply = api.service.follow_journal(&ask.call, &org, ask.parameters.after).await?;
-    let live = Live { follower: reply.value, shutdown: api.shutdown.clone(), _place: place };
-    let messages = stream::unfold(live, Live::next).flat_map(stream::iter);
+    let live =
+        JournalStream { follower: reply.value, shutdown: api.shutdown.clone(), _place: place };
+    let messages = stream::unfold(live, JournalStream::next).flat_map(stream::iter);
     let mut response =
         Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response();
     response.headers_mut().insert(INDEX, reply.index.into());
@@ -123,14 +124,14 @@ async fn follow_journal(
 }
 
 /// The state of one open journal stream.
-struct Live {
+struct JournalStream {
     follower: Follower,
     shutdown: CancellationToken,
     /// Counts toward the stream limit while the stream is open.
     _place: OwnedSemaphorePermit,
 }
 
-impl Live {
+impl JournalStream {
     /// Waits for the next messages. `None` closes the stream, and the client reconnects to another node.
     async fn next(mut self) -> Option<(Vec<Result<Message, Infallible>>, Self)> {
         let followed = tokio::select! {

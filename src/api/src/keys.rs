@@ -7,8 +7,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ask, BodyOrNothing, Order};
-use super::response::{Answer, Shown};
+use super::request::{OptionalBody, ReadRequest, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::keys::{KeysView, RewrapOrder, RewrapView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -26,8 +26,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     tag = "cluster",
     responses((status = 200, body = KeysView))
 )]
-async fn get_keys(State(api): State<Api>, ask: Ask<()>) -> Answer<KeysView> {
-    Ok(Shown::of(api.service.keys(&ask.call).await?, KeysView::from))
+async fn get_keys(State(api): State<Api>, ask: ReadRequest<()>) -> HandlerResult<KeysView> {
+    Ok(ApiResponse::of(api.service.keys(&ask.call).await?, KeysView::from))
 }
 
 /// Counts encrypted secrets by the name of their encryption key. Reads every encrypted secret.
@@ -37,8 +37,11 @@ async fn get_keys(State(api): State<Api>, ask: Ask<()>) -> Answer<KeysView> {
     tag = "cluster",
     responses((status = 200, body = BTreeMap<String, u64>))
 )]
-async fn get_keys_in_use(State(api): State<Api>, ask: Ask<()>) -> Answer<BTreeMap<String, u64>> {
-    Ok(Shown::of(api.service.keys_in_use(&ask.call).await?, |keys| keys))
+async fn get_keys_in_use(
+    State(api): State<Api>,
+    ask: ReadRequest<()>,
+) -> HandlerResult<BTreeMap<String, u64>> {
+    Ok(ApiResponse::of(api.service.keys_in_use(&ask.call).await?, |keys| keys))
 }
 
 /// Makes this node's configured key the active encryption key, and rewraps every secret. If that key is
@@ -52,11 +55,11 @@ async fn get_keys_in_use(State(api): State<Api>, ask: Ask<()>) -> Answer<BTreeMa
 )]
 async fn rotate_keys(
     State(api): State<Api>,
-    order: Order<BodyOrNothing<RewrapOrder>>,
-) -> Answer<RewrapView> {
-    let BodyOrNothing(RewrapOrder { rows_per_second }) = order.body;
+    order: WriteRequest<OptionalBody<RewrapOrder>>,
+) -> HandlerResult<RewrapView> {
+    let OptionalBody(RewrapOrder { rows_per_second }) = order.body;
     let begun = api.service.rotate_keys(&order.call, rows_per_second).await?;
-    Ok(Shown::of(begun, RewrapView::from))
+    Ok(ApiResponse::of(begun, RewrapView::from))
 }
 
 /// Rewraps every secret that isn't encrypted with the latest version of the active encryption key.
@@ -69,9 +72,9 @@ async fn rotate_keys(
 )]
 async fn rewrap_keys(
     State(api): State<Api>,
-    order: Order<BodyOrNothing<RewrapOrder>>,
-) -> Answer<RewrapView> {
-    let BodyOrNothing(RewrapOrder { rows_per_second }) = order.body;
+    order: WriteRequest<OptionalBody<RewrapOrder>>,
+) -> HandlerResult<RewrapView> {
+    let OptionalBody(RewrapOrder { rows_per_second }) = order.body;
     let begun = api.service.rewrap_keys(&order.call, rows_per_second).await?;
-    Ok(Shown::of(begun, RewrapView::from))
+    Ok(ApiResponse::of(begun, RewrapView::from))
 }

@@ -15,13 +15,13 @@ use peat_gateway_control::limits::Effect;
 use peat_gateway_control::refusals::FailedRequest;
 
 use super::Api;
-use super::asker::Asker;
 use super::auth::{DEVICES, authenticate};
+use super::etag_and_gzip::ResponseOptions;
 use super::metrics::known;
 use super::origin::Origin;
 use super::problem::{self, Failed, Failure};
-use super::protection::protect;
-use super::transfer::Wishes;
+use super::request_context::RequestContext;
+use super::security_headers::protect;
 
 /// The request ID header.
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -51,10 +51,10 @@ pub(super) async fn surround(State(api): State<Api>, mut request: Request, next:
     let began = Instant::now();
     let method = request.method().clone();
     let version = request.version();
-    let wishes = Wishes::of(&request);
+    let wishes = ResponseOptions::of(&request);
     let route = request.extensions().get::<MatchedPath>().cloned();
     let origin = Origin::of(&request, &api.trusted_proxies.current());
-    let mut asker = Asker {
+    let mut asker = RequestContext {
         caller: Caller::Anonymous,
         source: origin.source(),
         request_id: request_id(&request),

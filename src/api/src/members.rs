@@ -8,8 +8,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Body, BodyOrNothing, Empty, Ids, Order};
-use super::response::{Answer, Shown};
+use super::request::{Body, Empty, Ids, OptionalBody, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::members::{
     JoinRequest, MembershipChangedView, NewMember, Promotion, Removal, Transfer,
 };
@@ -34,14 +34,14 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 )]
 async fn add_member(
     State(api): State<Api>,
-    order: Order<Body<NewMember>>,
-) -> Answer<MembershipChangedView> {
+    order: WriteRequest<Body<NewMember>>,
+) -> HandlerResult<MembershipChangedView> {
     let Body(NewMember { peer_address, learner_only }) = order.body;
     let add = MembershipOrder::Add { peer_address, learner_only };
     let reply = api.service.change_members(&order.call, add, order.expected_revision).await?;
     let membership = reply.value.membership;
     let location = format!("/cluster/members/{}", reply.value.node);
-    Ok(Shown::of(reply, MembershipChangedView::from).created(&location).tagged(membership))
+    Ok(ApiResponse::of(reply, MembershipChangedView::from).created(&location).tagged(membership))
 }
 
 /// Promotes a learner that has caught up to a voter, optionally replacing another member.
@@ -56,14 +56,14 @@ async fn add_member(
 async fn promote_member(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: Order<BodyOrNothing<Promotion>>,
-) -> Answer<MembershipChangedView> {
+    order: WriteRequest<OptionalBody<Promotion>>,
+) -> HandlerResult<MembershipChangedView> {
     let node = node_id(&id)?;
     let replaces = order.body.0.replaces.as_deref().map(node_id).transpose()?;
     let promote = MembershipOrder::Promote { node, replaces };
     let reply = api.service.change_members(&order.call, promote, order.expected_revision).await?;
     let membership = reply.value.membership;
-    Ok(Shown::of(reply, MembershipChangedView::from).tagged(membership))
+    Ok(ApiResponse::of(reply, MembershipChangedView::from).tagged(membership))
 }
 
 /// Removes a member permanently. Its process exits, and its ID can never rejoin.
@@ -78,15 +78,15 @@ async fn promote_member(
 async fn remove_member(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: Order<BodyOrNothing<Removal>>,
-) -> Answer<MembershipChangedView> {
+    order: WriteRequest<OptionalBody<Removal>>,
+) -> HandlerResult<MembershipChangedView> {
     let node = node_id(&id)?;
-    let BodyOrNothing(Removal { force, reason }) = order.body;
+    let OptionalBody(Removal { force, reason }) = order.body;
     let forced = force.then(|| reason.unwrap_or_default());
     let remove = MembershipOrder::Remove { node, forced };
     let reply = api.service.change_members(&order.call, remove, order.expected_revision).await?;
     let membership = reply.value.membership;
-    Ok(Shown::of(reply, MembershipChangedView::from).tagged(membership))
+    Ok(ApiResponse::of(reply, MembershipChangedView::from).tagged(membership))
 }
 
 /// Transfers leadership to another voter, and waits until that voter is the leader.
@@ -99,18 +99,18 @@ async fn remove_member(
 )]
 async fn transfer_leadership(
     State(api): State<Api>,
-    order: Order<BodyOrNothing<Transfer>>,
-) -> Answer<MembershipChangedView> {
+    order: WriteRequest<OptionalBody<Transfer>>,
+) -> HandlerResult<MembershipChangedView> {
     let to = order.body.0.to.as_deref().map(node_id).transpose()?;
     let transfer = MembershipOrder::Transfer { to };
     let reply = api.service.change_members(&order.call, transfer, order.expected_revision).await?;
-    Ok(Shown::of(reply, MembershipChangedView::from))
+    Ok(ApiResponse::of(reply, MembershipChangedView::from))
 }
 
 /// Bootstraps the cluster described by this node's configuration. For a node with `PEAT_BOOTSTRAP=wait`.
 #[utoipa::path(post, path = "/cluster/init", tag = "cluster", responses((status = 204)))]
-async fn init_cluster(State(api): State<Api>, order: Order<Empty>) -> Answer<()> {
-    Ok(Shown::nothing(api.service.found_cluster(&order.call).await?))
+async fn init_cluster(State(api): State<Api>, order: WriteRequest<Empty>) -> HandlerResult<()> {
+    Ok(ApiResponse::nothing(api.service.found_cluster(&order.call).await?))
 }
 
 /// Joins this node to a cluster. For a node with `PEAT_BOOTSTRAP=wait`.
@@ -121,7 +121,10 @@ async fn init_cluster(State(api): State<Api>, order: Order<Empty>) -> Answer<()>
     request_body = JoinRequest,
     responses((status = 204))
 )]
-async fn join_cluster(State(api): State<Api>, order: Order<Body<JoinRequest>>) -> Answer<()> {
+async fn join_cluster(
+    State(api): State<Api>,
+    order: WriteRequest<Body<JoinRequest>>,
+) -> HandlerResult<()> {
     let Body(JoinRequest { addresses }) = order.body;
-    Ok(Shown::nothing(api.service.join_cluster(&order.call, &addresses).await?))
+    Ok(ApiResponse::nothing(api.service.join_cluster(&order.call, &addresses).await?))
 }

@@ -8,8 +8,8 @@ use utoipa_axum::routes;
 
 use super::Api;
 use super::deletion::{Deletion, DryRun, delete};
-use super::request::{Ask, Body, Ids, Order, PageQuery, cursor_after};
-use super::response::{Answer, Shown};
+use super::request::{Body, Ids, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::organizations::{NewOrganization, OrganizationPatch, OrganizationView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -20,9 +20,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ))
 }
 
-fn shown(reply: peat_gateway_control::Reply<Organization>) -> Shown<OrganizationView> {
+fn shown(reply: peat_gateway_control::Reply<Organization>) -> ApiResponse<OrganizationView> {
     let revision = reply.value.revision;
-    Shown::of(reply, OrganizationView::from).tagged(revision)
+    ApiResponse::of(reply, OrganizationView::from).tagged(revision)
 }
 
 /// Lists organizations by ID.
@@ -35,8 +35,8 @@ fn shown(reply: peat_gateway_control::Reply<Organization>) -> Shown<Organization
 )]
 async fn list_organizations(
     State(api): State<Api>,
-    ask: Ask<PageQuery>,
-) -> Answer<Vec<OrganizationView>> {
+    ask: ReadRequest<PageQuery>,
+) -> HandlerResult<Vec<OrganizationView>> {
     let PageQuery { limit, cursor } = ask.parameters;
     let reply = api.service.organizations(&ask.call, cursor.as_deref(), limit).await?;
     let page = &reply.value;
@@ -44,7 +44,7 @@ async fn list_organizations(
         page.items.last().filter(|_| page.more).map(|last| {
             format!("/orgs?limit={limit}&cursor={}", cursor_after(last.org_id.as_str()))
         });
-    Ok(Shown::of(reply, |page| page.items.into_iter().map(OrganizationView::from).collect())
+    Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(OrganizationView::from).collect())
         .followed_by(next))
 }
 
@@ -58,8 +58,8 @@ async fn list_organizations(
 )]
 async fn create_organization(
     State(api): State<Api>,
-    order: Order<Body<NewOrganization>>,
-) -> Answer<OrganizationView> {
+    order: WriteRequest<Body<NewOrganization>>,
+) -> HandlerResult<OrganizationView> {
     let Body(NewOrganization { org_id, display_name, quotas }) = order.body;
     let quotas = quotas.unwrap_or_default().into();
     let reply = api.service.create_organization(&order.call, &org_id, display_name, quotas).await?;
@@ -76,8 +76,8 @@ async fn create_organization(
 async fn get_organization(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: Ask<()>,
-) -> Answer<OrganizationView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<OrganizationView> {
     Ok(shown(api.service.organization(&ask.call, &org).await?))
 }
 
@@ -92,8 +92,8 @@ async fn get_organization(
 async fn update_organization(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<OrganizationPatch>>,
-) -> Answer<OrganizationView> {
+    order: WriteRequest<Body<OrganizationPatch>>,
+) -> HandlerResult<OrganizationView> {
     let Body(OrganizationPatch { display_name, quotas }) = order.body;
     let quotas = quotas.unwrap_or_default().into();
     let reply = api
@@ -115,6 +115,6 @@ async fn delete_organization(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     deletion: Deletion,
-) -> Answer<Removal> {
+) -> HandlerResult<Removal> {
     delete(&api, &org, Part::Whole, deletion).await
 }

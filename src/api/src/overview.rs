@@ -12,9 +12,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::reach::{ReachQuery, paged};
-use super::request::{Ask, Ids, PageQuery, Pairs, Parameters};
-use super::response::{Answer, Shown};
+use super::request::{Ids, PageQuery, Parameters, QueryPairs, ReadRequest};
+use super::response::{ApiResponse, HandlerResult};
+use super::scope::{ScopeQuery, paged};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -33,7 +33,7 @@ struct SearchQuery {
 }
 
 impl Parameters for SearchQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self { q: pairs.take("q") })
     }
 }
@@ -41,8 +41,11 @@ impl Parameters for SearchQuery {
 /// Searches by ID, name or key. Returns at most 20 hits that the caller can read, exact matches
 /// first.
 #[utoipa::path(get, path = "/search", tag = "overview", params(SearchQuery), responses((status = 200, body = [SearchHit])))]
-async fn search(State(api): State<Api>, ask: Ask<SearchQuery>) -> Answer<Vec<SearchHit>> {
-    Ok(Shown::of(
+async fn search(
+    State(api): State<Api>,
+    ask: ReadRequest<SearchQuery>,
+) -> HandlerResult<Vec<SearchHit>> {
+    Ok(ApiResponse::of(
         api.service.search(&ask.call, &ask.parameters.q.unwrap_or_default()).await?,
         |hits| hits,
     ))
@@ -59,7 +62,7 @@ struct FlowQuery {
 }
 
 impl Parameters for (FlowQuery, PageQuery) {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
         let flow = FlowQuery { org_id: pairs.take("org_id"), since: pairs.number("since")? };
         Ok((flow, PageQuery::take(pairs, headers)?))
     }
@@ -76,8 +79,8 @@ impl Parameters for (FlowQuery, PageQuery) {
 async fn get_flow(
     State(api): State<Api>,
     uri: Uri,
-    ask: Ask<(FlowQuery, PageQuery)>,
-) -> Answer<Vec<FlowSeries>> {
+    ask: ReadRequest<(FlowQuery, PageQuery)>,
+) -> HandlerResult<Vec<FlowSeries>> {
     let (FlowQuery { org_id, since }, PageQuery { limit, cursor }) = ask.parameters;
     let reach = Reach { org: org_id, app: None };
     let reply =
@@ -91,14 +94,14 @@ async fn get_flow(
     get,
     path = "/completeness",
     tag = "overview",
-    params(ReachQuery, PageQuery),
+    params(ScopeQuery, PageQuery),
     responses((status = 200, body = [FormationCompleteness]))
 )]
 async fn list_completeness(
     State(api): State<Api>,
     uri: Uri,
-    ask: Ask<(ReachQuery, PageQuery)>,
-) -> Answer<Vec<FormationCompleteness>> {
+    ask: ReadRequest<(ScopeQuery, PageQuery)>,
+) -> HandlerResult<Vec<FormationCompleteness>> {
     let (reach, PageQuery { limit, cursor }) = ask.parameters;
     let reply = api.service.completeness(&ask.call, reach.into(), cursor.as_deref(), limit).await?;
     Ok(paged(&uri, reply, |one| format!("{}/{}", one.org_id, one.app_id), |one| one))
@@ -106,6 +109,10 @@ async fn list_completeness(
 
 /// Returns an organization's usage of each quota.
 #[utoipa::path(get, path = "/orgs/{org_id}/usage", tag = "organizations", responses((status = 200, body = Usage)))]
-async fn get_usage(State(api): State<Api>, Ids(org): Ids<String>, ask: Ask<()>) -> Answer<Usage> {
-    Ok(Shown::of(api.service.usage(&ask.call, &org).await?, |usage| usage))
+async fn get_usage(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    ask: ReadRequest<()>,
+) -> HandlerResult<Usage> {
+    Ok(ApiResponse::of(api.service.usage(&ask.call, &org).await?, |usage| usage))
 }

@@ -10,9 +10,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::reach::{ReachQuery, paged};
-use super::request::{Ask, Ids, PageQuery, Pairs, Parameters};
-use super::response::Answer;
+use super::request::{Ids, PageQuery, Parameters, QueryPairs, ReadRequest};
+use super::response::HandlerResult;
+use super::scope::{ScopeQuery, paged};
 use crate::shapes::presence::{DeviceView, PeerView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -30,7 +30,7 @@ struct PeersQuery {
 }
 
 impl Parameters for PeersQuery {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
         let is_limited = pairs.has("limit");
         let PageQuery { limit, cursor } = PageQuery::take(pairs, headers)?;
         Ok(Self { limit: is_limited.then_some(limit), cursor })
@@ -49,8 +49,8 @@ async fn list_peers(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    ask: Ask<PeersQuery>,
-) -> Answer<Vec<PeerView>> {
+    ask: ReadRequest<PeersQuery>,
+) -> HandlerResult<Vec<PeerView>> {
     let PeersQuery { limit, cursor } = ask.parameters;
     let reply = api
         .service
@@ -71,7 +71,7 @@ struct DevicesQuery {
 }
 
 impl Parameters for DevicesQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self {
             name: pairs.take("name"),
             expiring_within_ms: pairs.number("expiring_within_ms")?,
@@ -84,14 +84,14 @@ impl Parameters for DevicesQuery {
     get,
     path = "/certificates",
     tag = "certificates",
-    params(ReachQuery, DevicesQuery, PageQuery),
+    params(ScopeQuery, DevicesQuery, PageQuery),
     responses((status = 200, body = [DeviceView]))
 )]
 async fn list_all_certificates(
     State(api): State<Api>,
     uri: Uri,
-    ask: Ask<(ReachQuery, DevicesQuery, PageQuery)>,
-) -> Answer<Vec<DeviceView>> {
+    ask: ReadRequest<(ScopeQuery, DevicesQuery, PageQuery)>,
+) -> HandlerResult<Vec<DeviceView>> {
     let (reach, DevicesQuery { name, expiring_within_ms }, page) = ask.parameters;
     let filter =
         DeviceFilter { name: name.unwrap_or_default().trim_start().to_owned(), expiring_within_ms };

@@ -25,8 +25,8 @@ use sha2::{Digest, Sha256};
 use utoipa::IntoParams;
 
 use super::Api;
-use super::asker::Asker;
 use super::problem::Failure;
+use super::request_context::RequestContext;
 
 /// The header with the minimum log index that a request requires.
 const MIN_INDEX: HeaderName = HeaderName::from_static("x-peat-min-index");
@@ -48,16 +48,16 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Ids<T> {
 }
 
 /// A read request: the caller, the required consistency, and the route's own parameters.
-pub(super) struct Ask<P> {
+pub(super) struct ReadRequest<P> {
     pub(super) call: Call,
     pub(super) parameters: P,
 }
 
-impl<P: Parameters> FromRequestParts<Api> for Ask<P> {
+impl<P: Parameters> FromRequestParts<Api> for ReadRequest<P> {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Failure> {
-        let mut pairs = Pairs::of(&parts.uri)?;
+        let mut pairs = QueryPairs::of(&parts.uri)?;
         let consistency = consistency(&mut pairs, &parts.headers)?;
         let parameters = P::take(&mut pairs, &parts.headers)?;
         pairs.finish()?;
@@ -66,7 +66,7 @@ impl<P: Parameters> FromRequestParts<Api> for Ask<P> {
 }
 
 /// A write request: the caller, the body, and the precondition.
-pub(super) struct Order<B> {
+pub(super) struct WriteRequest<B> {
     pub(super) call: Call,
     pub(super) body: B,
     /// The revision in `If-Match`; `None` if there is no precondition.
@@ -74,24 +74,26 @@ pub(super) struct Order<B> {
 }
 
 /// A write request with its own query parameters.
-pub(super) struct OrderWith<B, P>(pub(super) Order<B>, pub(super) P);
+pub(super) struct WriteRequestWithQuery<B, P>(pub(super) WriteRequest<B>, pub(super) P);
 
-impl<B: Readable> FromRequest<Api> for Order<B> {
+impl<B: FromBody> FromRequest<Api> for WriteRequest<B> {
     type Rejection = Failure;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Failure> {
-        <OrderWith<B, ()> as FromRequest<Api>>::from_request(request, api).await.map(|with| with.0)
+        <WriteRequestWithQuery<B, ()> as FromRequest<Api>>::from_request(request, api)
+            .await
+            .map(|with| with.0)
     }
 }
 
-impl<B: Readable, P: Parameters> FromRequest<Api> for OrderWith<B, P> {
+impl<B: FromBody, P: Parameters> FromRequest<Api> for WriteRequestWithQuery<B, P> {
     type Rejection = Failure;
 
     async fn from_request(request: Request, _: &Api) -> Result<Self, Failure> {
         let (mut parts, body) = request.into_parts();
         let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|error| Failure(unreadable(&error)))?;
-        let mut pairs = Pairs::of(&parts.uri)?;
+        let mut pairs = QueryPairs::of(&parts.uri)?;
         let min_index = min_index(&mut pairs, &parts.headers)?;
         let parameters = P::take(&mut pairs, &parts.headers)?;
         pairs.finish()?;
@@ -101,7 +103,7 @@ impl<B: Readable, P: Parameters> FromRequest<Api> for OrderWith<B, P> {
         let consistency = Consistency { min_index, ..Consistency::default() };
         let call =
             Call { reason: reason(&parts.headers)?, ..call(&mut parts, consistency, idempotency) };
-        Ok(Self(Order { call, body, expected_revision }, parameters))
+        Ok(Self(WriteRequest { call, body, expected_revision }, parameters))
     }
 }
 
@@ -111,20 +113,20 @@ pub(super) fn call(
     consistency: Consistency,
     idempotency: Option<Idempotency>,
 ) -> Call {
-    let Asker { caller, source, request_id } =
-        parts.extensions.remove().unwrap_or_else(Asker::nobody);
+    let RequestContext { caller, source, request_id } =
+        parts.extensions.remove().unwrap_or_else(RequestContext::nobody);
     Call { caller, source, request_id, idempotency, reason: None, consistency }
 }
 
 /// A type that can be parsed from a request body.
-pub(super) trait Readable: Sized {
+pub(super) trait FromBody: Sized {
     fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error>;
 }
 
 /// No body, or an empty object.
 pub(super) struct Empty;
 
-impl Readable for Empty {
+impl FromBody for Empty {
     fn read(_: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
         match bytes.trim_ascii() {
             b"" | b"{}" => Ok(Self),
@@ -140,7 +142,7 @@ impl Readable for Empty {
 /// A JSON body.
 pub(super) struct Body<T>(pub(super) T);
 
-impl<T: DeserializeOwned> Readable for Body<T> {
+impl<T: DeserializeOwned> FromBody for Body<T> {
     fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
         if !is_json(headers) {
             return Err(Error::new(
@@ -164,9 +166,9 @@ impl<T: DeserializeOwned> Readable for Body<T> {
 }
 
 /// An optional JSON body. An empty body yields the type's default.
-pub(super) struct BodyOrNothing<T>(pub(super) T);
+pub(super) struct OptionalBody<T>(pub(super) T);
 
-impl<T: DeserializeOwned + Default> Readable for BodyOrNothing<T> {
+impl<T: DeserializeOwned + Default> FromBody for OptionalBody<T> {
     fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
         if bytes.trim_ascii().is_empty() {
             return Ok(Self(T::default()));
@@ -292,9 +294,9 @@ fn idempotency(parts: &Parts, body: &[u8]) -> Result<Option<Idempotency>, Error>
 
 /// The query parameters. Duplicate and unknown parameters are rejected.
 #[derive(Default)]
-pub(super) struct Pairs(BTreeMap<String, String>);
+pub(super) struct QueryPairs(BTreeMap<String, String>);
 
-impl Pairs {
+impl QueryPairs {
     /// Whether a parameter is present and has not been taken yet.
     pub(super) fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
@@ -341,14 +343,15 @@ pub(super) fn invalid_parameter(name: &str, why: &str) -> Error {
 
 /// Returns the consistency that the request specifies, before a handler has validated the query.
 pub(super) fn asked_consistency(parts: &Parts) -> Consistency {
-    consistency(&mut Pairs::of(&parts.uri).unwrap_or_default(), &parts.headers).unwrap_or_default()
+    consistency(&mut QueryPairs::of(&parts.uri).unwrap_or_default(), &parts.headers)
+        .unwrap_or_default()
 }
 
-fn consistency(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Consistency, Error> {
+fn consistency(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Consistency, Error> {
     Ok(Consistency { min_index: min_index(pairs, headers)?, ..staleness(pairs)? })
 }
 
-fn min_index(pairs: &mut Pairs, headers: &HeaderMap) -> Result<u64, Error> {
+fn min_index(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<u64, Error> {
     let from_query: Option<u64> = pairs.number("min_index")?;
     let from_header = match headers.get(MIN_INDEX) {
         Some(value) => {
@@ -363,7 +366,7 @@ fn min_index(pairs: &mut Pairs, headers: &HeaderMap) -> Result<u64, Error> {
     Ok(from_query.max(from_header).unwrap_or_default())
 }
 
-fn staleness(pairs: &mut Pairs) -> Result<Consistency, Error> {
+fn staleness(pairs: &mut QueryPairs) -> Result<Consistency, Error> {
     let max_staleness_ms: Option<u64> = pairs.number("max_staleness_ms")?;
     let stale = match pairs.take("consistency").as_deref() {
         None | Some("linearizable") => false,
@@ -381,17 +384,17 @@ fn staleness(pairs: &mut Pairs) -> Result<Consistency, Error> {
 
 /// A route's own query parameters.
 pub(super) trait Parameters: Sized {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error>;
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error>;
 }
 
 impl<A: Parameters, B: Parameters> Parameters for (A, B) {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
         Ok((A::take(pairs, headers)?, B::take(pairs, headers)?))
     }
 }
 
 impl Parameters for () {
-    fn take(_: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(_: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(())
     }
 }
@@ -408,7 +411,7 @@ pub(super) struct PageQuery {
 }
 
 impl Parameters for PageQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         let cursor = match pairs.take("cursor") {
             Some(opaque) => Some(
                 URL_SAFE_NO_PAD
@@ -426,7 +429,7 @@ impl Parameters for PageQuery {
 }
 
 /// Takes the page size.
-pub(super) fn limit(pairs: &mut Pairs) -> Result<usize, Error> {
+pub(super) fn limit(pairs: &mut QueryPairs) -> Result<usize, Error> {
     let limit = pairs.number("limit")?.unwrap_or(PAGE_LIMIT_DEFAULT);
     if (1..=PAGE_LIMIT_MAX).contains(&limit) {
         return Ok(limit);

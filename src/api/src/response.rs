@@ -13,17 +13,17 @@ use super::problem::Failure;
 const HEADERS: usize = 12;
 
 /// The return type of a handler.
-pub(super) type Answer<T> = Result<Shown<T>, Failure>;
+pub(super) type HandlerResult<T> = Result<ApiResponse<T>, Failure>;
 
 /// A successful response, before serialization.
 #[derive(Debug)]
-pub(super) struct Shown<T> {
+pub(super) struct ApiResponse<T> {
     status: StatusCode,
     value: Option<T>,
     headers: HeaderMap,
 }
 
-impl<T> Shown<T> {
+impl<T> ApiResponse<T> {
     /// Builds a response from a use case's result.
     pub(super) fn of<V>(reply: Reply<V>, show: impl FnOnce(V) -> T) -> Self {
         let mut headers = HeaderMap::with_capacity(HEADERS);
@@ -98,7 +98,7 @@ impl<T> Shown<T> {
     }
 }
 
-impl<T: Serialize> IntoResponse for Shown<T> {
+impl<T: Serialize> IntoResponse for ApiResponse<T> {
     fn into_response(self) -> Response {
         let Self { status, value, mut headers } = self;
         let mut response = match value.map(|value| serde_json::to_vec(&value)) {

@@ -19,7 +19,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::layers::INDEX;
 use super::problem::Failure;
-use super::request::Ask;
+use super::request::ReadRequest;
 
 /// The size of a snapshot chunk in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -40,7 +40,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     tag = "cluster",
     responses((status = 200, body = Vec<u8>, content_type = "application/octet-stream"))
 )]
-async fn get_snapshot(State(api): State<Api>, ask: Ask<()>) -> Result<Response, Failure> {
+async fn get_snapshot(State(api): State<Api>, ask: ReadRequest<()>) -> Result<Response, Failure> {
     let place = api.service.capacity().snapshots.take()?;
     let reply = api.service.save_snapshot(&ask.call).await?;
     let index = reply.index;

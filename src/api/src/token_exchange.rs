@@ -16,11 +16,11 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::asker::Asker;
 use super::enrollment::check_not_denied;
 use super::problem::{Failed, Failure};
-use super::request::{Body, Ids, Order, Readable, is_json};
-use super::response::{Answer, Shown};
+use super::request::{Body, FromBody, Ids, WriteRequest, is_json};
+use super::request_context::RequestContext;
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::token_exchange::{
     DEVICE_GRANT, DeviceEnrollmentForm, ExchangeForm, ExchangedView, OauthError, given, invalid,
 };
@@ -33,7 +33,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// duplicate ones are rejected.
 struct Form<T>(T);
 
-impl<T: DeserializeOwned> Readable for Form<T> {
+impl<T: DeserializeOwned> FromBody for Form<T> {
     fn read(headers: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
         if is_json(headers) {
             return Body::read(headers, bytes).map(|Body(value)| Self(value));
@@ -98,8 +98,8 @@ fn refusal(error: Error, is_device_grant: bool) -> Response {
 async fn exchange_token(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    Extension(asker): Extension<Asker>,
-    order: Result<Order<Form<ExchangeForm>>, Failure>,
+    Extension(asker): Extension<RequestContext>,
+    order: Result<WriteRequest<Form<ExchangeForm>>, Failure>,
 ) -> Response {
     let form = order.map(|order| order.body.0).map_err(|Failure(error)| error);
     let is_device_grant = form.as_ref().is_ok_and(|form| form.grant_type == DEVICE_GRANT);
@@ -110,7 +110,7 @@ async fn exchange_token(
         let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
         let word = match value {
             Admission::Enrolled(enrolled) => {
-                let shown = Shown::of(Reply { value: *enrolled, index }, ExchangedView::from);
+                let shown = ApiResponse::of(Reply { value: *enrolled, index }, ExchangedView::from);
                 return Ok(shown.secret().into_response());
             }
             Admission::Waiting(request) => {
@@ -136,12 +136,12 @@ async fn exchange_token(
 async fn begin_device_enrollment(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    order: Order<Form<DeviceEnrollmentForm>>,
-) -> Answer<DeviceCode> {
+    order: WriteRequest<Form<DeviceEnrollmentForm>>,
+) -> HandlerResult<DeviceCode> {
     let idp_id = given(&order.body.0.idp_id);
     let reply = api
         .service
         .device_code_for_enrollment(&order.call.source, (&org, &app), idp_id.as_deref())
         .await?;
-    Ok(Shown::of(reply, |code| code).secret())
+    Ok(ApiResponse::of(reply, |code| code).secret())
 }

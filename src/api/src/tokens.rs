@@ -5,8 +5,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ask, Body, Empty, Ids, Order, PageQuery, cursor_after};
-use super::response::{Answer, Shown};
+use super::request::{Body, Empty, Ids, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::tokens::{TokenBody, TokenView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -28,13 +28,13 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn create_token(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<TokenBody>>,
-) -> Answer<TokenView> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<TokenBody>>,
+) -> HandlerResult<TokenView> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let new = body.parse()?;
     let reply = api.service.create_token(&call, &org, new).await?;
     let location = format!("/orgs/{org}/tokens/{}", reply.value.token.token_id);
-    let shown = Shown::of(reply, TokenView::from);
+    let shown = ApiResponse::of(reply, TokenView::from);
     Ok(shown.created(&location).secret())
 }
 
@@ -49,8 +49,8 @@ async fn create_token(
 async fn list_tokens(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: Ask<PageQuery>,
-) -> Answer<Vec<TokenView>> {
+    ask: ReadRequest<PageQuery>,
+) -> HandlerResult<Vec<TokenView>> {
     let PageQuery { limit, cursor } = ask.parameters;
     let reply = api.service.tokens(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
@@ -58,7 +58,7 @@ async fn list_tokens(
         let cursor = cursor_after(last.token_id.as_str());
         format!("/orgs/{org}/formations/{app}/tokens?limit={limit}&cursor={cursor}")
     });
-    let shown = Shown::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    let shown = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
     Ok(shown.followed_by(next))
 }
 
@@ -72,9 +72,9 @@ async fn list_tokens(
 async fn get_token(
     State(api): State<Api>,
     Ids((org, token)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<TokenView> {
-    Ok(Shown::of(api.service.token(&ask.call, &org, &token).await?, Into::into))
+    ask: ReadRequest<()>,
+) -> HandlerResult<TokenView> {
+    Ok(ApiResponse::of(api.service.token(&ask.call, &org, &token).await?, Into::into))
 }
 
 /// Revokes an enrollment token, so that no more devices can enroll with it. Enrolled devices keep their
@@ -88,9 +88,9 @@ async fn get_token(
 async fn revoke_token(
     State(api): State<Api>,
     Ids((org, token)): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<TokenView> {
-    Ok(Shown::of(api.service.revoke_token(&order.call, &org, &token).await?, Into::into))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<TokenView> {
+    Ok(ApiResponse::of(api.service.revoke_token(&order.call, &org, &token).await?, Into::into))
 }
 
 /// Deletes an enrollment token.
@@ -103,7 +103,7 @@ async fn revoke_token(
 async fn delete_token(
     State(api): State<Api>,
     Ids((org, token)): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<()> {
-    Ok(Shown::nothing(api.service.delete_token(&order.call, &org, &token).await?))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<()> {
+    Ok(ApiResponse::nothing(api.service.delete_token(&order.call, &org, &token).await?))
 }

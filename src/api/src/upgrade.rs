@@ -6,8 +6,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{BodyOrNothing, Order};
-use super::response::{Answer, Shown};
+use super::request::{OptionalBody, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::upgrade::{RaisedView, UpgradeOrder};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -25,9 +25,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 )]
 async fn finish_upgrade(
     State(api): State<Api>,
-    order: Order<BodyOrNothing<UpgradeOrder>>,
-) -> Answer<RaisedView> {
-    let BodyOrNothing(UpgradeOrder { without }) = order.body;
+    order: WriteRequest<OptionalBody<UpgradeOrder>>,
+) -> HandlerResult<RaisedView> {
+    let OptionalBody(UpgradeOrder { without }) = order.body;
     let without = without.iter().map(|id| node_id(id)).collect::<Result<_, _>>()?;
-    Ok(Shown::of(api.service.finish_upgrade(&order.call, without).await?, RaisedView::from))
+    Ok(ApiResponse::of(api.service.finish_upgrade(&order.call, without).await?, RaisedView::from))
 }

@@ -9,29 +9,32 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ask, Empty, Order};
-use super::response::{Answer, Shown};
+use super::request::{Empty, ReadRequest, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::vitals::{AskedMember, MemberBackups, MemberVitals};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list_vitals)).routes(routes!(list_backups, back_up_now))
 }
 
-fn shown<T, V>(survey: Survey<T>, view: fn(AskedMember, Option<T>) -> V) -> Shown<Vec<V>> {
+fn shown<T, V>(survey: Survey<T>, view: fn(AskedMember, Option<T>) -> V) -> ApiResponse<Vec<V>> {
     let show = |MemberAnswer { node_id, name, answer }: MemberAnswer<T>| {
         let problem = answer.as_ref().err().cloned();
         view(AskedMember { node_id: node_id.to_string(), name, problem }, answer.ok())
     };
-    Shown::of(survey, |members| members.into_iter().map(show).collect())
+    ApiResponse::of(survey, |members| members.into_iter().map(show).collect())
 }
 
-fn shown_backups(survey: Survey<Option<BackupStatus>>) -> Shown<Vec<MemberBackups>> {
+fn shown_backups(survey: Survey<Option<BackupStatus>>) -> ApiResponse<Vec<MemberBackups>> {
     shown(survey, |member, backups| MemberBackups { member, backups: backups.flatten() })
 }
 
 /// Returns each member's uptime, disk, clock and certificates. Does not require a quorum.
 #[utoipa::path(get, path = "/cluster/vitals", tag = "cluster", responses((status = 200, body = [MemberVitals])))]
-async fn list_vitals(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<MemberVitals>> {
+async fn list_vitals(
+    State(api): State<Api>,
+    ask: ReadRequest<()>,
+) -> HandlerResult<Vec<MemberVitals>> {
     Ok(shown(api.service.vitals(&ask.call).await?, |member, vitals| MemberVitals {
         member,
         vitals,
@@ -40,7 +43,10 @@ async fn list_vitals(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<MemberV
 
 /// Returns each member's saved snapshots, next scheduled backup, and last failure. Does not require a quorum.
 #[utoipa::path(get, path = "/cluster/backups", tag = "cluster", responses((status = 200, body = [MemberBackups])))]
-async fn list_backups(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<MemberBackups>> {
+async fn list_backups(
+    State(api): State<Api>,
+    ask: ReadRequest<()>,
+) -> HandlerResult<Vec<MemberBackups>> {
     Ok(shown_backups(api.service.backups(&ask.call).await?))
 }
 
@@ -53,6 +59,9 @@ async fn list_backups(State(api): State<Api>, ask: Ask<()>) -> Answer<Vec<Member
     tag = "cluster",
     responses((status = 202, body = [MemberBackups], description = "Started; a member is done when its `saving` is false"))
 )]
-async fn back_up_now(State(api): State<Api>, order: Order<Empty>) -> Answer<Vec<MemberBackups>> {
+async fn back_up_now(
+    State(api): State<Api>,
+    order: WriteRequest<Empty>,
+) -> HandlerResult<Vec<MemberBackups>> {
     Ok(shown_backups(api.service.back_up_now(&order.call).await?).with_status(StatusCode::ACCEPTED))
 }

@@ -20,8 +20,8 @@ use utoipa_axum::routes;
 use super::Api;
 use super::layers::INDEX;
 use super::problem::Failure;
-use super::reach::word;
-use super::request::{Ask, Pairs, Parameters, invalid_parameter};
+use super::request::{Parameters, QueryPairs, ReadRequest, invalid_parameter};
+use super::scope::word;
 use crate::shapes::cluster::ClusterView;
 use crate::shapes::watch::WatchHello;
 
@@ -51,7 +51,7 @@ struct WatchQuery {
 }
 
 impl Parameters for WatchQuery {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
         let topics = match pairs.take("topics") {
             Some(list) => {
                 list.split(',').map(|topic| word("topics", topic)).collect::<Result<_, _>>()?
@@ -79,7 +79,7 @@ impl Parameters for WatchQuery {
     params(WatchQuery),
     responses((status = 200, body = String, content_type = "text/event-stream"))
 )]
-async fn watch(State(api): State<Api>, ask: Ask<WatchQuery>) -> Result<Response, Failure> {
+async fn watch(State(api): State<Api>, ask: ReadRequest<WatchQuery>) -> Result<Response, Failure> {
     let place = api.service.capacity().watchers.take()?;
     let WatchQuery { topics, org_id, after } = ask.parameters;
     let Reply { value: watcher, index } =

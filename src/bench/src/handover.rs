@@ -21,7 +21,7 @@ use anyhow::Context;
 
 use super::cluster::Cluster;
 use super::disk::DiskProbe;
-use super::http2::{Answer, End, Http2, Method, Request};
+use super::http2::{Http2, Method, Request, Response, StreamOutcome};
 use super::protocol::{Protocol, Workload};
 
 /// Number of concurrent clients.
@@ -226,7 +226,7 @@ impl Client {
                 failure => {
                     // Printing the first few failures is enough.
                     if self.proxy.failed.fetch_add(1, Ordering::Relaxed) < 3 {
-                        let body = |answer: Answer| {
+                        let body = |answer: Response| {
                             let text = String::from_utf8_lossy(&answer.body).into_owned();
                             (answer.end, text)
                         };
@@ -241,7 +241,7 @@ impl Client {
     }
 
     /// Sends a write to a node that the proxy considers ready.
-    async fn write(&mut self, number: u64) -> io::Result<Answer> {
+    async fn write(&mut self, number: u64) -> io::Result<Response> {
         loop {
             let node = self.proxy.node();
             let slot = &mut self.connections[node];
@@ -266,7 +266,7 @@ impl Client {
                 Err(error) => Err(error),
             };
             match answer {
-                Ok(Answer { end: End::Refused, .. }) => *slot = None,
+                Ok(Response { end: StreamOutcome::Refused, .. }) => *slot = None,
                 Ok(answer) => return Ok(answer),
                 Err(error) => {
                     *slot = None;

@@ -65,7 +65,7 @@ pub(super) enum Method {
 
 /// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum StreamOutcome {
     /// The server responded with this status; `None` for a status that this client can't decode.
     Answered(Option<u16>),
     /// The server didn't process the request, which may be sent elsewhere.
@@ -76,24 +76,24 @@ pub(super) enum End {
 
 /// A complete response.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     /// The stream ID that [`Http2::send`] returned for the request.
     pub(super) stream: u32,
-    pub(super) end: End,
+    pub(super) end: StreamOutcome,
     /// The payload of the response's DATA frames.
     pub(super) body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     /// Whether the response is a success with a body. In gRPC, a response without a message is an
     /// error.
     pub(super) fn is_ok(&self) -> bool {
-        self.end == End::Answered(Some(200)) && !self.body.is_empty()
+        self.end == StreamOutcome::Answered(Some(200)) && !self.body.is_empty()
     }
 }
 
 /// A request that is waiting for its response.
-struct Waiting {
+struct PendingRequest {
     stream: u32,
     status: Option<u16>,
     body: Vec<u8>,
@@ -108,7 +108,7 @@ pub(super) struct Http2 {
     input: Vec<u8>,
     /// How much of `input` is parsed.
     parsed: usize,
-    waiting: Vec<Waiting>,
+    waiting: Vec<PendingRequest>,
     /// Body buffers available for reuse.
     spare: Vec<Vec<u8>>,
     next_stream: u32,
@@ -194,7 +194,7 @@ impl Http2 {
             self.output.extend_from_slice(request.body);
         }
         let body = self.spare.pop().unwrap_or_default();
-        self.waiting.push(Waiting { stream, status: None, body });
+        self.waiting.push(PendingRequest { stream, status: None, body });
         Ok(stream)
     }
 
@@ -222,7 +222,7 @@ impl Http2 {
     }
 
     /// Keeps a response's body buffer for reuse, so that the next response needs no allocation.
-    pub(super) fn recycle(&mut self, mut answer: Answer) {
+    pub(super) fn recycle(&mut self, mut answer: Response) {
         answer.body.clear();
         self.spare.push(answer.body);
     }
@@ -231,7 +231,7 @@ impl Http2 {
     ///
     /// # Errors
     /// The connection failed, and the request's outcome is unknown.
-    pub(super) async fn exchange(&mut self, request: Request<'_>) -> io::Result<Answer> {
+    pub(super) async fn exchange(&mut self, request: Request<'_>) -> io::Result<Response> {
         let stream = self.send(request)?;
         self.answer(stream).await
     }
@@ -240,7 +240,7 @@ impl Http2 {
     ///
     /// # Errors
     /// As [`Http2::exchange`].
-    pub(super) async fn answer(&mut self, stream: u32) -> io::Result<Answer> {
+    pub(super) async fn answer(&mut self, stream: u32) -> io::Result<Response> {
         if let Err(error) = self.flush().await {
             // The frames that the server sent before closing decide the request's outcome.
             if !matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) {
@@ -278,12 +278,12 @@ impl Http2 {
     ///
     /// # Errors
     /// The server sent invalid HTTP/2.
-    pub(super) fn next_answer(&mut self) -> io::Result<Option<Answer>> {
+    pub(super) fn next_answer(&mut self) -> io::Result<Option<Response>> {
         loop {
             if let Some(last) = self.last_stream
                 && let Some(place) = self.waiting.iter().position(|waiting| waiting.stream > last)
             {
-                return Ok(Some(self.take(place, End::Refused)));
+                return Ok(Some(self.take(place, StreamOutcome::Refused)));
             }
             let rest = &self.input[self.parsed..];
             if rest.len() < 9 {
@@ -314,7 +314,7 @@ impl Http2 {
         flags: u8,
         stream: u32,
         payload: std::ops::Range<usize>,
-    ) -> io::Result<Option<Answer>> {
+    ) -> io::Result<Option<Response>> {
         let bytes = self.input.get(payload.clone()).ok_or_else(|| malformed("a frame"))?;
         let place = self.waiting.iter().position(|waiting| waiting.stream == stream);
         match kind {
@@ -341,7 +341,7 @@ impl Http2 {
             CONTINUATION => return Ok(None),
             RST_STREAM => {
                 let refused = bytes.len() == 4 && number(bytes) == REFUSED_STREAM;
-                let end = if refused { End::Refused } else { End::Broken };
+                let end = if refused { StreamOutcome::Refused } else { StreamOutcome::Broken };
                 return Ok(place.map(|place| self.take(place, end)));
             }
             SETTINGS if flags & ACK == 0 => frame(&mut self.output, SETTINGS, ACK, 0, &[]),
@@ -360,14 +360,14 @@ impl Http2 {
             && let Some(place) = place
         {
             let status = self.waiting[place].status;
-            return Ok(Some(self.take(place, End::Answered(status))));
+            return Ok(Some(self.take(place, StreamOutcome::Answered(status))));
         }
         Ok(None)
     }
 
-    fn take(&mut self, place: usize, end: End) -> Answer {
-        let Waiting { stream, body, .. } = self.waiting.swap_remove(place);
-        Answer { stream, end, body }
+    fn take(&mut self, place: usize, end: StreamOutcome) -> Response {
+        let PendingRequest { stream, body, .. } = self.waiting.swap_remove(place);
+        Response { stream, end, body }
     }
 }
 

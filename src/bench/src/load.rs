@@ -19,7 +19,7 @@ use anyhow::Context;
 
 use super::devices::Devices;
 use super::http::Connection;
-use super::http2::{End, Http2, Method, Request};
+use super::http2::{Http2, Method, Request, StreamOutcome};
 use super::keys::Keys;
 use super::protocol::{Protocol, Workload};
 use super::sample::Measured;
@@ -256,8 +256,8 @@ impl Creator {
                 let (_, record) = self.under_way.swap_remove(place);
                 match answer.end {
                     // 409 means that an earlier attempt with an unknown outcome already created it.
-                    End::Answered(Some(201 | 409)) => {}
-                    End::Answered(Some(429 | 503 | 504)) => {
+                    StreamOutcome::Answered(Some(201 | 409)) => {}
+                    StreamOutcome::Answered(Some(429 | 503 | 504)) => {
                         self.records.push_back(record);
                         wait = true;
                     }

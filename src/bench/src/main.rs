@@ -8,18 +8,19 @@
 //!   once   ─► a large state: restarts, memory, writes ──────────────────┘
 //! ```
 //!
-//! * [`suite`]: the rows and their targets. * [`opponents`]: the baselines.
+//! * [`suite`]: the rows and their targets. * [`baselines`]: the baselines.
 //! * [`servers`], [`cluster`], [`gateway`], [`etcd`]: processes. * [`machine`]: their resource usage.
 //! * [`sides`]: the order in which the systems are put under load.
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`delivery`], [`enrollment`], [`field`]: separate suites.
+//! * [`delivery`], [`enrollment`], [`mesh`]: separate suites.
 //! * [`sample`], [`report`], [`table`], [`plots`] ([`svg`]): results.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
 //! one run are meaningful. Both sides use the same client, number of connections and value size, use no TLS,
 //! and sync before they acknowledge. Only one side is under load at a time.
 
+mod baselines;
 mod cluster;
 mod delivery;
 mod devices;
@@ -27,7 +28,6 @@ mod disk;
 mod enrollment;
 mod etcd;
 mod failover;
-mod field;
 mod gateway;
 mod growth;
 mod handover;
@@ -41,7 +41,7 @@ mod journal;
 mod keys;
 mod load;
 mod machine;
-mod opponents;
+mod mesh;
 mod pipeline;
 mod plots;
 mod protocol;
@@ -155,7 +155,7 @@ enum Suite {
 
 /// The sizes and durations derived from the arguments.
 #[derive(Clone, Copy, Debug)]
-struct Amounts {
+struct RunParameters {
     rounds: usize,
     load: Duration,
     kills: usize,
@@ -169,15 +169,15 @@ const FEW_RECORDS: usize = 10_000;
 const REST: Duration = Duration::from_secs(10);
 
 impl BenchArguments {
-    fn amounts(&self) -> Amounts {
+    fn amounts(&self) -> RunParameters {
         if self.quick {
             let sizes = growth::Sizes { few: 20, many: 200, rest: Duration::ZERO };
             let load = Duration::from_millis(200);
-            return Amounts { rounds: 1, load, kills: 1, changes: 1, sizes };
+            return RunParameters { rounds: 1, load, kills: 1, changes: 1, sizes };
         }
         let rounds = self.rounds as usize;
         let few = FEW_RECORDS.min(self.records);
-        Amounts {
+        RunParameters {
             rounds,
             load: Duration::from_secs(self.seconds),
             kills: (self.kills as usize).div_ceil(rounds),

@@ -57,7 +57,7 @@ pub(super) async fn measure(
     let mut node = MeshNode::start(config).await.context("could not start the mesh node")?;
     connected(nodes, &node).await?;
 
-    let mut way = Way::new(directory.join("sinks"));
+    let mut way = DeliveryTracker::new(directory.join("sinks"));
     while way.began.elapsed() < load {
         if way.written.len() < UNDELIVERED_MAX {
             way.write(&node, "messages", BURST)?;
@@ -89,7 +89,7 @@ pub(super) async fn connected(nodes: &mut Cluster, node: &MeshNode) -> anyhow::R
 }
 
 /// Tracks changes in flight from a mesh node to the sink.
-pub(super) struct Way {
+pub(super) struct DeliveryTracker {
     tail: Tail,
     text: String,
     steps: usize,
@@ -101,7 +101,7 @@ pub(super) struct Way {
     latencies: Vec<Duration>,
 }
 
-impl Way {
+impl DeliveryTracker {
     /// Returns a tracker for subsequent writes, which watches the file sinks in this directory.
     pub(super) fn new(sinks: PathBuf) -> Self {
         let now = Instant::now();

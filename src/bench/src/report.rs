@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::machine::Machine;
 use super::sample::{Cpu, PERCENTILES, Sample, median, percentile};
-use super::suite::{Check, Opponent, Spec};
+use super::suite::{Baseline, Check, Spec};
 
 /// The name of the gateway's side.
 pub(super) const OURS: &str = "peat-gateway";
@@ -16,7 +16,7 @@ pub(super) const OURS: &str = "peat-gateway";
 pub(super) struct Report {
     rows: BTreeMap<&'static str, Row>,
     /// Baselines that rows need but that aren't installed.
-    missing: Vec<(Opponent, String)>,
+    missing: Vec<(Baseline, String)>,
 }
 
 #[derive(Debug, Default)]
@@ -102,7 +102,7 @@ pub(super) struct Side {
 
 impl Report {
     /// Returns an empty report. Rows whose baseline is missing can't meet their targets.
-    pub(super) fn new(missing: Vec<(Opponent, String)>) -> Self {
+    pub(super) fn new(missing: Vec<(Baseline, String)>) -> Self {
         Self { rows: BTreeMap::new(), missing }
     }
 
@@ -312,7 +312,7 @@ mod tests {
         assert_eq!(outcome(&report, row).met, Some(false));
         report.add(row, "etcd 3.4.23", 0, sample(1.0, 99.0));
         assert_eq!(outcome(&report, row).met, Some(true));
-        report.missing.push((Opponent::Etcd, "etcd 3.7.3".to_owned()));
+        report.missing.push((Baseline::Etcd, "etcd 3.7.3".to_owned()));
         let found = outcome(&report, row);
         assert_eq!((found.met, found.missing.len()), (Some(false), 1));
     }

@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
+use super::baselines::Baselines;
 use super::jetstream::JetStream;
 use super::journal::Journal;
 use super::machine::Machine;
-use super::opponents::Opponents;
 use super::report::{OURS, Report, Run};
 use super::sample::Sample;
 use super::sides::{self, Side};
 use super::suite::{self, Throughput};
 use super::{
-    Amounts, BenchArguments, Suite, enrollment, failover, field, growth, handover, pipeline, plots,
-    table,
+    BenchArguments, RunParameters, Suite, enrollment, failover, growth, handover, mesh, pipeline,
+    plots, table,
 };
 
 /// How long clients write before the leader receives SIGTERM, as a multiple of the load duration. By default,
@@ -30,14 +30,14 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
         Suite::Core => {}
         Suite::Enrollment => return enrollment::run(&arguments).await,
         Suite::Delivery => return super::delivery::run(&arguments).await,
-        Suite::Mesh => return field::run(&arguments).await,
+        Suite::Mesh => return mesh::run(&arguments).await,
     }
     let data = arguments.data_directory();
     std::fs::create_dir_all(&data)?;
     let opponents = if arguments.alone {
-        Opponents::nobody()
+        Baselines::nobody()
     } else {
-        Opponents::find(&arguments.etcd, arguments.nats_server.as_deref())
+        Baselines::find(&arguments.etcd, arguments.nats_server.as_deref())
     };
     for (_, name) in &opponents.missing {
         eprintln!(
@@ -57,8 +57,8 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
 
 struct Bench {
     arguments: BenchArguments,
-    amounts: Amounts,
-    opponents: Opponents,
+    amounts: RunParameters,
+    opponents: Baselines,
     data: PathBuf,
     report: Report,
     failures: Vec<String>,
@@ -233,7 +233,7 @@ impl Bench {
         if !rows.iter().any(|name| self.arguments.wants(name)) {
             return;
         }
-        let Amounts { sizes, rounds, load, .. } = self.amounts;
+        let RunParameters { sizes, rounds, load, .. } = self.amounts;
         eprintln!("large state: {} records", sizes.many);
         let directory = self.data.join("large");
         let measured = growth::measure(&directory, sizes, rounds, load).await;

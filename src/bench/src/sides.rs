@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
+use super::baselines::Program;
 use super::cluster::Cluster;
 use super::keys::Keys;
 use super::load::{self, Load};
 use super::machine;
-use super::opponents::Program;
 use super::report::OURS;
 use super::sample::{Cpu, Sample};
 use super::servers::Servers;

@@ -4,7 +4,7 @@ use super::protocol::Workload;
 
 /// The baseline that a row is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Opponent {
+pub(super) enum Baseline {
     /// No baseline: the target is an absolute number.
     Nobody,
     /// Three etcd nodes, of whichever version performs better.
@@ -72,7 +72,7 @@ pub(super) struct Spec {
     pub(super) about: &'static str,
     pub(super) unit: &'static str,
     pub(super) more_is_better: bool,
-    pub(super) opponent: Opponent,
+    pub(super) opponent: Baseline,
     pub(super) checks: &'static [Check],
 }
 
@@ -134,14 +134,14 @@ pub(super) const GROWTH: &str = "large-state/writes";
 const RATE: &str = "op/s";
 
 const fn against_etcd(name: &'static str, about: &'static str, checks: &'static [Check]) -> Spec {
-    Spec { name, about, unit: RATE, more_is_better: true, opponent: Opponent::Etcd, checks }
+    Spec { name, about, unit: RATE, more_is_better: true, opponent: Baseline::Etcd, checks }
 }
 
 const READS: &[Check] = &[Check::RatioAtLeast(3.0)];
 const APPENDS: &[Check] = &[Check::RatioAtLeast(2.0), Check::LatencyRatioAtMost(0.5)];
 
 const fn journal(name: &'static str, about: &'static str) -> Spec {
-    let opponent = Opponent::JetStream;
+    let opponent = Baseline::JetStream;
     Spec { name, about, unit: "changes/s", more_is_better: true, opponent, checks: APPENDS }
 }
 
@@ -151,11 +151,11 @@ const fn number(
     unit: &'static str,
     checks: &'static [Check],
 ) -> Spec {
-    Spec { name, about, unit, more_is_better: false, opponent: Opponent::Nobody, checks }
+    Spec { name, about, unit, more_is_better: false, opponent: Baseline::Nobody, checks }
 }
 
 const fn http1_row(name: &'static str, about: &'static str) -> Spec {
-    let opponent = Opponent::Nobody;
+    let opponent = Baseline::Nobody;
     Spec { name, about, unit: RATE, more_is_better: true, opponent, checks: &[] }
 }
 
@@ -181,7 +181,7 @@ pub(super) const ROWS: [Spec; 21] = [
         about: "kill -9 of the leader → next acknowledged write",
         unit: "ms",
         more_is_better: false,
-        opponent: Opponent::Etcd,
+        opponent: Baseline::Etcd,
         checks: &[
             Check::MedianAtMost(600.0, "ms"),
             Check::P99AtMost(1200.0, "ms"),
@@ -222,7 +222,7 @@ pub(super) const ROWS: [Spec; 21] = [
         about: "writes on 1 M records compared with 10 k records",
         unit: RATE,
         more_is_better: true,
-        opponent: Opponent::Smaller,
+        opponent: Baseline::Smaller,
         checks: &[Check::RatioAtLeast(0.9)],
     },
     Spec {
@@ -230,7 +230,7 @@ pub(super) const ROWS: [Spec; 21] = [
         about: "one mesh node's changes of 512 B → journal on a quorum → synced line in a file sink",
         unit: "changes/s",
         more_is_better: true,
-        opponent: Opponent::Nobody,
+        opponent: Baseline::Nobody,
         checks: &[],
     },
     Spec {
@@ -238,7 +238,7 @@ pub(super) const ROWS: [Spec; 21] = [
         about: "the same for a reconnecting node's backlog of 25,000 changes, 50 per sync message",
         unit: "changes/s",
         more_is_better: true,
-        opponent: Opponent::Nobody,
+        opponent: Baseline::Nobody,
         checks: &[],
     },
     http1_row("http1/write/256-clients", "writes, 256 HTTP/1.1 connections"),

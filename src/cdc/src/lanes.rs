@@ -12,7 +12,7 @@ use std::hash::{Hash, Hasher};
 
 use tokio::time::Instant;
 
-use super::sinks::{Delivery, Shape};
+use super::sinks::{Delivery, DeliveryLimits};
 
 /// Maximum number of events in one sink's lanes. At the limit, the worker stops reading.
 pub(crate) const WINDOW_EVENTS_MAX: usize = 4096;
@@ -27,7 +27,7 @@ pub(crate) struct Lanes {
     lanes: Vec<Lane>,
     /// Lanes that can start an attempt, in FIFO order.
     ready: VecDeque<usize>,
-    shape: Shape,
+    shape: DeliveryLimits,
     /// The number of events queued or in flight.
     events: usize,
     /// The total body size of all queued events.
@@ -48,7 +48,7 @@ struct Lane {
 
 impl Lanes {
     /// Builds empty lanes.
-    pub(crate) fn new(shape: Shape) -> Self {
+    pub(crate) fn new(shape: DeliveryLimits) -> Self {
         let mut lanes = Vec::new();
         lanes.resize_with(shape.lanes.max(1), Lane::default);
         Self { lanes, ready: VecDeque::new(), shape, events: 0, bytes: 0 }

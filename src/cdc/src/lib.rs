@@ -31,16 +31,16 @@
 //! * `journal`: the interface to the cluster.
 //! * `sinks`: the destinations. They depend neither on Raft nor on one another.
 
+pub mod attempt_log;
 mod circuit_breaker;
 mod committer;
 pub mod content;
-mod desk;
+mod dead_letter_sync;
+mod dead_letters;
 mod encoder;
 mod feed;
 mod journal;
 mod lanes;
-mod letters;
-pub mod logbook;
 mod metrics;
 #[cfg(test)]
 #[path = "../../../cluster/tests/it/support/ports.rs"]

@@ -11,16 +11,16 @@ use peat_gateway_state::record::{Cursor, Sink};
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::sync::CancellationToken;
 
+use super::attempt_log::AttemptLog;
 use super::committer::{self, Pending};
 use super::content::{self, Contents};
 use super::journal::Journal;
-use super::logbook::Logbook;
 use super::metrics::Metrics;
 use super::retry::{Backoff, RetryPolicy};
 use super::sinks::credentials::SinkCredentials;
-use super::sinks::{Destination, Failure, NodeSettings, Opening, SinkType};
+use super::sinks::{Destination, Failure, NodeSettings, OpenContext, SinkType};
 use super::trimmer;
-use super::worker::{self, Assignment};
+use super::worker::{self, WorkerContext};
 
 /// Minimum interval between reconciliations, no matter how often the configuration changes.
 const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -224,7 +224,7 @@ async fn serve<J: Journal>(
     // A read error is ignored here, because starting the sink below fails with it and reports it.
     let trouble =
         journal.cursor(&sink.org_id, &sink.sink_id).ok().and_then(|cursor| cursor.trouble);
-    let logbook = Arc::new(Logbook::new(sink.clone(), trouble));
+    let logbook = Arc::new(AttemptLog::new(sink.clone(), trouble));
     let delivering = async {
         let assignment =
             stop.run_until_cancelled(begin(&environment, &sink, before.as_ref(), &logbook)).await?;
@@ -244,8 +244,8 @@ async fn begin<J: Journal>(
     environment: &Environment<J>,
     sink: &Sink,
     before: Option<&Cursor>,
-    logbook: &Arc<Logbook>,
-) -> Assignment<J> {
+    logbook: &Arc<AttemptLog>,
+) -> WorkerContext<J> {
     let mut failures = 0;
     loop {
         let reason = match prepare(environment, sink, before, logbook).await {
@@ -264,8 +264,8 @@ async fn prepare<J: Journal>(
     environment: &Environment<J>,
     sink: &Sink,
     before: Option<&Cursor>,
-    logbook: &Arc<Logbook>,
-) -> Result<Assignment<J>, StartError> {
+    logbook: &Arc<AttemptLog>,
+) -> Result<WorkerContext<J>, StartError> {
     let journal = &environment.journal;
     let mut cursor = journal.cursor(&sink.org_id, &sink.sink_id)?;
     // The previous worker in this process may have progress that isn't committed yet.
@@ -281,7 +281,7 @@ async fn prepare<J: Journal>(
     if let Some(through) = contents.as_ref().map(|contents| contents.through) {
         journal.report(sink, SinkNews::CatchesUp(through)).await?;
     }
-    Ok(Assignment {
+    Ok(WorkerContext {
         // Read after the cursor, so that this includes any event that the cursor doesn't cover and that has
         // been dead-lettered since.
         letters: journal.letters(&sink.org_id, &sink.sink_id)?,
@@ -306,7 +306,7 @@ async fn open<J: Journal>(
     let credentials = journal.credentials(sink).await?;
     let credentials = credentials.map(|opened| SinkCredentials::decode(&opened)).transpose()?;
     let unwrap_value = sink.unwrap_value;
-    let opening = Opening {
+    let opening = OpenContext {
         org: &sink.org_id,
         writer: format!("{}/{}", sink.sink_id, cursor.round.unwrap_or(0)),
         credentials: &credentials.unwrap_or_default(),

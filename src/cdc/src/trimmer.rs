@@ -16,8 +16,8 @@ use peat_gateway_state::record::HaltCause;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::attempt_log::halt_sink;
 use super::journal::{Journal, JournalExtent, WorkError};
-use super::logbook::halt_sink;
 use super::milliseconds;
 
 /// Maximum number of commands per organization in one round. A long journal takes several rounds.
@@ -29,7 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Information about an organization's journal that is cached between rounds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct TrimState {
     /// The sequence up to which trimming is complete. Any older events that remain share a row with newer
     /// ones.
     reached: u64,
@@ -77,7 +77,7 @@ pub(crate) async fn run<J: Journal>(
 async fn suspend_holders<J: Journal>(
     journal: &J,
     org: &OrgId,
-    known: &mut Known,
+    known: &mut TrimState,
 ) -> Result<(), WorkError> {
     let is_full = known.was_nearly_full && journal.extent(org).map_err(read_failed)?.nearly_full;
     known.full_since = is_full.then(|| known.full_since.unwrap_or_else(Instant::now));
@@ -101,9 +101,9 @@ async fn suspend_holders<J: Journal>(
 /// Trims each organization's journal once. `known` caches results to avoid repeating commands and reads.
 pub(crate) async fn round<J: Journal>(
     journal: &Arc<J>,
-    known: &mut BTreeMap<OrgId, Known>,
+    known: &mut BTreeMap<OrgId, TrimState>,
 ) -> Result<(), WorkError> {
-    for Planned { org, through, for_room } in plan_off_runtime(journal, unix_ms(), known).await? {
+    for TrimPlan { org, through, for_room } in plan_off_runtime(journal, unix_ms(), known).await? {
         let mut before = None;
         for _ in 0..COMMANDS_PER_ROUND_MAX {
             match journal.trim(org.clone(), through).await {
@@ -135,8 +135,8 @@ pub(crate) async fn round<J: Journal>(
 async fn plan_off_runtime<J: Journal>(
     journal: &Arc<J>,
     now_ms: u64,
-    known: &mut BTreeMap<OrgId, Known>,
-) -> Result<Vec<Planned>, WorkError> {
+    known: &mut BTreeMap<OrgId, TrimState>,
+) -> Result<Vec<TrimPlan>, WorkError> {
     let journal = Arc::clone(journal);
     let before = std::mem::take(known);
     let planning =
@@ -148,7 +148,7 @@ async fn plan_off_runtime<J: Journal>(
 }
 
 /// How far one organization's journal may be trimmed.
-struct Planned {
+struct TrimPlan {
     org: OrgId,
     through: u64,
     /// Whether rows are trimmed before their retention period ends. If so, trimming stops once there is room.
@@ -159,8 +159,8 @@ struct Planned {
 fn plan<J: Journal>(
     journal: &J,
     now_ms: u64,
-    before: &BTreeMap<OrgId, Known>,
-) -> Result<(Vec<Planned>, BTreeMap<OrgId, Known>), ReadError> {
+    before: &BTreeMap<OrgId, TrimState>,
+) -> Result<(Vec<TrimPlan>, BTreeMap<OrgId, TrimState>), ReadError> {
     let mut planned = Vec::new();
     let mut known = BTreeMap::new();
     let retention_ms = journal.retention_ms()?;
@@ -180,7 +180,7 @@ fn plan<J: Journal>(
         let through = if for_room { limit } else { through };
         of_this.was_nearly_full = extent.nearly_full;
         if through > extent.trimmed && through > of_this.reached {
-            planned.push(Planned { org: extent.org_id.clone(), through, for_room });
+            planned.push(TrimPlan { org: extent.org_id.clone(), through, for_room });
         }
         known.insert(extent.org_id, of_this);
     }

@@ -161,7 +161,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 let why = format!("the device key {} doesn't exist", key_file.display());
                 Failure::new(Exit::Usage, why)
             })?;
-            let kept = Kept::read(&certificate_file)?;
+            let kept = SavedEnrollment::read(&certificate_file)?;
             let path = super::of_formation(org, app, &["renew"]);
             let call = Call::new(Method::POST, &path).body(kept.renewal(&key, org, app)?);
             let renewed = session.client.call(call).await?.body;
@@ -184,12 +184,12 @@ fn enrollment_token(file: &Path) -> Result<Secret, Failure> {
 }
 
 /// The gateway's enrollment response, as saved by a device.
-struct Kept {
+struct SavedEnrollment {
     file: PathBuf,
     answer: Map<String, Value>,
 }
 
-impl Kept {
+impl SavedEnrollment {
     fn read(file: &Path) -> Result<Self, Failure> {
         let failed = |why: String| {
             let why = format!("could not use the certificate in {}: {why}", file.display());

@@ -32,13 +32,13 @@ enum Verb {
     Status,
     /// Make the nodes' configured key the active key and rewrap all secrets; if it is already active, have
     /// its provider create a new key version
-    Rotate(Pace),
+    Rotate(RewrapOptions),
     /// Rewrap all secrets that aren't encrypted with the latest version of the active key
-    Rewrap(Pace),
+    Rewrap(RewrapOptions),
 }
 
 #[derive(Args, Debug)]
-struct Pace {
+struct RewrapOptions {
     /// Maximum number of secrets to process per second
     #[arg(long, value_name = "N", default_value_t = 100)]
     rate: u32,
@@ -56,7 +56,7 @@ pub struct MigrateArguments {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    pace: Pace,
+    pace: RewrapOptions,
 }
 
 const ABOUT: &[Column] = &[("active", "/sealing"), ("configured", "/configured")];
@@ -136,7 +136,7 @@ async fn status(session: &Session) -> Result<(), Failure> {
 }
 
 /// Starts a rotation or rewrap, and waits for it to finish unless `--no-wait` is set.
-async fn begin(session: &Session, verb: &str, pace: &Pace) -> Result<(), Failure> {
+async fn begin(session: &Session, verb: &str, pace: &RewrapOptions) -> Result<(), Failure> {
     let call = Call::new(Method::POST, &["cluster", "keys", verb]);
     let call = call.body(json!({ "rows_per_second": pace.rate }));
     let mut rewrap = session.client.call(call).await?.body;

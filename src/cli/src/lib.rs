@@ -16,6 +16,7 @@ mod cluster;
 mod completeness;
 mod confirm;
 mod connection;
+pub mod credential_files;
 mod document;
 mod enrollment;
 mod formation;
@@ -34,7 +35,6 @@ mod peat_node;
 #[path = "../../../cluster/tests/it/support/ports.rs"]
 mod ports;
 mod progress;
-pub mod proof_files;
 mod ready;
 mod recover;
 mod rule;

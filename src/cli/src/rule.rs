@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::grant::Grant;
 use super::output::{Column, Format};
-use super::{Call, Connection, Exit, Failure, output, proof_files};
+use super::{Call, Connection, Exit, Failure, credential_files, output};
 
 /// Arguments of `rule`.
 #[derive(Args, Debug)]
@@ -26,7 +26,7 @@ pub struct Arguments {
 #[derive(Subcommand, Debug)]
 enum Verb {
     /// Add a rule
-    Create(Terms),
+    Create(RuleOptions),
     /// List rules in evaluation order
     List,
     /// Show a rule
@@ -39,7 +39,7 @@ enum Verb {
         /// Rule ID
         rule: String,
         #[command(flatten)]
-        terms: Terms,
+        terms: RuleOptions,
     },
     /// Delete a rule. Devices that it admitted are not affected
     Delete {
@@ -47,11 +47,11 @@ enum Verb {
         rule: String,
     },
     /// Evaluate each rule against a credential or raw claims, without enrolling a device
-    Simulate(Specimen),
+    Simulate(SimulationInput),
 }
 
 #[derive(Args, Debug)]
-struct Terms {
+struct RuleOptions {
     /// Claim that must equal or contain a value, such as realm_access.roles=pilot; if repeated, all must match
     #[arg(long = "claim", value_name = "PATH=VALUE", value_parser = equality, required_unless_present = "when")]
     claims: Vec<Value>,
@@ -77,7 +77,7 @@ struct Terms {
     label: Option<String>,
 }
 
-impl Terms {
+impl RuleOptions {
     fn body(self) -> Value {
         let conditions: Vec<_> = self.claims.into_iter().chain(self.when).collect();
         json!({
@@ -96,7 +96,7 @@ impl Terms {
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("proof").required(true)))]
-struct Specimen {
+struct SimulationInput {
     /// Formation that the device would enroll in
     formation: String,
     /// Raw claims as JSON
@@ -116,15 +116,15 @@ struct Specimen {
     provider: Option<String>,
 }
 
-impl Specimen {
+impl SimulationInput {
     fn body(self) -> Result<Value, Failure> {
         Ok(json!({
             "app_id": self.formation,
             "idp_id": self.provider,
             "claims": self.claims,
-            "token": self.provider_token.as_deref().map(proof_files::text).transpose()?.as_deref(),
-            "assertion": self.assertion.as_deref().map(proof_files::assertion).transpose()?,
-            "certificate": self.certificate.as_deref().map(proof_files::certificates).transpose()?,
+            "token": self.provider_token.as_deref().map(credential_files::text).transpose()?.as_deref(),
+            "assertion": self.assertion.as_deref().map(credential_files::assertion).transpose()?,
+            "certificate": self.certificate.as_deref().map(credential_files::certificates).transpose()?,
         }))
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use reqwest::Url;
 
 use super::addresses::{check_advertised, check_brokers};
-use super::given::Given;
 use super::log_filter;
+use super::raw::RawConfig;
 use super::{Backup, Cdc, Gateway, Log, Mesh, Secret, Storage};
 
 /// Minimum token length in bytes. Shorter tokens could be guessed.
@@ -26,7 +26,7 @@ const LOG_MIB_MIN: u64 = 8;
 /// process.
 const DRAIN_LEAD_MAX: Duration = Duration::from_secs(60);
 
-pub(super) fn gateway(given: &mut Given, gateway: &Gateway) {
+pub(super) fn gateway(given: &mut RawConfig, gateway: &Gateway) {
     if gateway.audit_checkpoint_interval_s == 0 {
         given.problem("gateway.audit_checkpoint_interval_s: must be at least 1".into());
     }
@@ -114,7 +114,7 @@ fn check_token(token: &str) -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn storage(given: &mut Given, storage: &Storage) {
+pub(super) fn storage(given: &mut RawConfig, storage: &Storage) {
     let restart_ms = storage.disk_stall_restart_s.saturating_mul(1_000);
     if storage.disk_stall_ms < DISK_STALL_MS_MIN {
         given.problem(format!(
@@ -144,7 +144,7 @@ pub(super) fn storage(given: &mut Given, storage: &Storage) {
     }
 }
 
-pub(super) fn mesh(given: &mut Given, mesh: &Mesh) {
+pub(super) fn mesh(given: &mut RawConfig, mesh: &Mesh) {
     for entry in &mesh.advertise {
         if let Err(problem) = check_advertised(entry) {
             given.problem(format!("mesh.advertise: {problem}"));
@@ -158,7 +158,7 @@ pub(super) fn mesh(given: &mut Given, mesh: &Mesh) {
     }
 }
 
-pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
+pub(super) fn cdc(given: &mut RawConfig, cdc: &Cdc) {
     if !(1..=5).contains(&cdc.nats_stream_replicas) {
         given.problem(format!(
             "cdc.nats_stream_replicas: {} is not between 1 and 5",
@@ -195,7 +195,7 @@ pub(super) fn cdc(given: &mut Given, cdc: &Cdc) {
     }
 }
 
-pub(super) fn backup(given: &mut Given, backup: &Backup, gateway: Option<&Gateway>) {
+pub(super) fn backup(given: &mut RawConfig, backup: &Backup, gateway: Option<&Gateway>) {
     if backup.interval_s == 0 {
         given.problem("backup.interval_s: must be at least 1".into());
     }
@@ -214,7 +214,7 @@ pub(super) fn backup(given: &mut Given, backup: &Backup, gateway: Option<&Gatewa
     }
 }
 
-pub(super) fn log(given: &mut Given, log: &mut Log) {
+pub(super) fn log(given: &mut RawConfig, log: &mut Log) {
     match log_filter::read(&log.filter) {
         Ok(filter) => log.filter = filter,
         Err(problem) => given.problem(format!("log.filter: {problem}")),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Cluster;
 use super::check::check_cluster_token;
 use super::check_keys::is_private;
-use super::given::Given;
+use super::raw::RawConfig;
 
 /// Maximum number of initial members. A larger cluster is grown from a smaller one.
 const INITIAL_PEERS_MAX: usize = 9;
@@ -22,7 +22,7 @@ impl Cluster {
 }
 
 /// `is_new` means that the data directory is empty. The list of initial members applies only in that case.
-pub(super) fn cluster(given: &mut Given, cluster: &Cluster, is_new: bool) {
+pub(super) fn cluster(given: &mut RawConfig, cluster: &Cluster, is_new: bool) {
     founding(given, cluster);
     peers(given, cluster, is_new);
     if let Some(token) = &cluster.token
@@ -49,7 +49,7 @@ pub(super) fn cluster(given: &mut Given, cluster: &Cluster, is_new: bool) {
     timing(given, cluster);
 }
 
-fn founding(given: &mut Given, cluster: &Cluster) {
+fn founding(given: &mut RawConfig, cluster: &Cluster) {
     if !["auto", "wait"].contains(&cluster.bootstrap.as_str()) {
         given.problem(format!(
             "cluster.bootstrap: {:?} is neither auto nor wait",
@@ -78,7 +78,7 @@ fn founding(given: &mut Given, cluster: &Cluster) {
     }
 }
 
-fn stateful_set(given: &mut Given, cluster: &Cluster) {
+fn stateful_set(given: &mut RawConfig, cluster: &Cluster) {
     if cluster.discover.is_empty() {
         given.problem(
             "cluster.stateful_set: set PEAT_DISCOVER to the headless Service, as host:port".into(),
@@ -104,7 +104,7 @@ fn stateful_set(given: &mut Given, cluster: &Cluster) {
     }
 }
 
-fn peers(given: &mut Given, cluster: &Cluster, is_new: bool) {
+fn peers(given: &mut RawConfig, cluster: &Cluster, is_new: bool) {
     if cluster.has_peers() && cluster.token.is_none() && !given.has("cluster.token") {
         given.problem("cluster.token: a node with peers requires PEAT_CLUSTER_TOKEN".into());
     }
@@ -164,7 +164,7 @@ fn is_host_port(text: &str) -> bool {
     is_host && port.parse::<u16>().is_ok_and(|port| port > 0)
 }
 
-fn certificates(given: &mut Given, cluster: &Cluster) {
+fn certificates(given: &mut RawConfig, cluster: &Cluster) {
     let files = [&cluster.peer_ca, &cluster.peer_cert, &cluster.peer_key];
     let set = files.iter().filter(|file| file.is_some()).count();
     if set != 0 && set != files.len() {
@@ -182,7 +182,7 @@ fn certificates(given: &mut Given, cluster: &Cluster) {
     }
 }
 
-fn timing(given: &mut Given, cluster: &Cluster) {
+fn timing(given: &mut RawConfig, cluster: &Cluster) {
     let (heartbeat, min, max) =
         (cluster.heartbeat_ms, cluster.election_timeout_ms_min, cluster.election_timeout_ms_max);
     if heartbeat == 0 || min < heartbeat.saturating_mul(2) || max <= min {

@@ -4,10 +4,10 @@ use peat_gateway_cluster::pem;
 use peat_gateway_identity::oidc;
 use reqwest::Url;
 
-use super::given::Given;
+use super::raw::RawConfig;
 use super::{Environment, Identity, settings};
 
-pub(super) fn identity(given: &mut Given, identity: &Identity) {
+pub(super) fn identity(given: &mut RawConfig, identity: &Identity) {
     // Cookies and redirects use absolute paths, so the gateway can't be served under a path prefix.
     let is_origin = |url: Url| {
         matches!(url.scheme(), "http" | "https")
@@ -27,7 +27,7 @@ pub(super) fn identity(given: &mut Given, identity: &Identity) {
 
 /// Returns the platform's OpenID provider, if one is configured.
 pub(super) fn provider(
-    given: &mut Given,
+    given: &mut RawConfig,
     identity: &Identity,
     environment: &dyn Environment,
 ) -> Option<oidc::Settings> {

@@ -2,7 +2,7 @@
 
 use reqwest::Url;
 
-use super::given::Given;
+use super::raw::RawConfig;
 use super::{Cluster, Keys};
 
 impl Keys {
@@ -17,7 +17,7 @@ impl Keys {
     }
 }
 
-pub(super) fn keys(given: &mut Given, keys: &Keys, cluster: Option<&Cluster>) {
+pub(super) fn keys(given: &mut RawConfig, keys: &Keys, cluster: Option<&Cluster>) {
     for (feature, there, variable, needed) in [
         ("vault", cfg!(feature = "vault"), "PEAT_VAULT_ADDR", keys.vault_addr.is_some()),
         ("aws-kms", cfg!(feature = "aws-kms"), "PEAT_KMS_KEY_ARN", keys.kms_key_arn.is_some()),
@@ -76,7 +76,7 @@ pub(super) fn keys(given: &mut Given, keys: &Keys, cluster: Option<&Cluster>) {
     }
 }
 
-fn vault(given: &mut Given, keys: &Keys) {
+fn vault(given: &mut RawConfig, keys: &Keys) {
     let Some(address) = &keys.vault_addr else { return };
     if !is_private(address) {
         given.problem(format!(

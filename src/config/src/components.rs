@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use peat_gateway_host::secret::Secret;
 use peat_gateway_keys::Kek;
 
-use super::given::Given;
 use super::network::Network;
+use super::raw::RawConfig;
 use super::setting::{Section, Setting, Value, components};
 
 components! {

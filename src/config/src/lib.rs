@@ -3,7 +3,7 @@
 //! ```text
 //!   file (TOML)  <  environment (PEAT_*)  <  flags        later sources take precedence
 //!        └──────────────┬──────────────────────┘
-//!                     Given ──► a struct per component ──► checks across components ──► Config
+//!                 RawConfig ──► a struct per component ──► checks across components ──► Config
 //!                       └── all problems, together ──► Problems
 //! ```
 //!
@@ -17,10 +17,10 @@ mod check_identity;
 mod check_keys;
 mod components;
 mod flags;
-mod given;
 mod log_filter;
 mod network;
 mod path;
+mod raw;
 pub mod reference;
 mod setting;
 mod sources;
@@ -41,7 +41,7 @@ pub use peat_gateway_host::environment::{Environment, Process};
 pub use peat_gateway_host::secret::Secret;
 pub use setting::{Kind, Section, Setting};
 
-use given::Given;
+use raw::RawConfig;
 
 /// A node's complete, validated configuration.
 #[derive(Clone, Debug)]
@@ -110,7 +110,7 @@ impl Config {
     /// All problems found, reported together. Nothing has been started.
     pub fn load(flags: &Flags, environment: &dyn Environment) -> Result<Self, Problems> {
         let variables = environment.variables();
-        let mut given = Given::new(environment);
+        let mut given = RawConfig::new(environment);
         let variable = || variables.get("PEAT_CONFIG").map(|file| path::read(file));
         match flags.config.clone().map(Ok).or_else(variable) {
             Some(Ok(path)) => match environment.read_file(&path) {

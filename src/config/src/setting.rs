@@ -212,7 +212,7 @@ macro_rules! components {
                 };
 
                 /// Parses the component. Returns `None` after recording any problems.
-                pub(super) fn read(given: &mut Given) -> Option<Self> {
+                pub(super) fn read(given: &mut RawConfig) -> Option<Self> {
                     $( let $field = given.value::<$type>($crate::setting::key!($section, $field $(, $key)?), $default); )+
                     Some(Self { $($field: $field?),+ })
                 }

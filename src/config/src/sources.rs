@@ -6,7 +6,7 @@ use toml::Value as Toml;
 use zeroize::Zeroizing;
 
 use super::flags::Flags;
-use super::given::{Given, Written};
+use super::raw::{RawConfig, RawValue};
 use super::setting::{Kind, Setting, current_name};
 use super::{SECTIONS, settings};
 
@@ -19,7 +19,7 @@ const MISSING_FEATURES: &[(&str, &str)] =
     &[("PEAT_STORAGE_", "postgres-storage"), ("PEAT_INGRESS_NATS_", "ingress")];
 
 /// Reads the file, which has the lowest precedence. Problems include the key's path.
-pub(super) fn read_file(given: &mut Given, path: &Path, text: &str) {
+pub(super) fn read_file(given: &mut RawConfig, path: &Path, text: &str) {
     let table: toml::Table = match toml::from_str(text) {
         Ok(table) => table,
         Err(error) => {
@@ -57,11 +57,11 @@ pub(super) fn read_file(given: &mut Given, path: &Path, text: &str) {
     }
 }
 
-fn read_key(given: &mut Given, path: &Path, key: &str, value: &Toml) {
+fn read_key(given: &mut RawConfig, path: &Path, key: &str, value: &Toml) {
     let origin = format!("{} in {}", key, path.display());
     if let Some(setting) = settings().find(|setting| setting.key == current_name(key)) {
         match as_text(setting, value) {
-            Ok(text) => given.put(setting.key, Written::Text(text.into()), origin),
+            Ok(text) => given.put(setting.key, RawValue::Text(text.into()), origin),
             Err(expected) => {
                 given.problem(format!("{key} in {}: expected {expected}", path.display()));
             }
@@ -73,7 +73,7 @@ fn read_key(given: &mut Given, path: &Path, key: &str, value: &Toml) {
     });
     match (secret, value) {
         (Some(setting), Toml::String(file)) => {
-            given.put(setting.key, Written::File(file.clone()), origin);
+            given.put(setting.key, RawValue::File(file.clone()), origin);
         }
         (Some(_), _) => {
             given.problem(format!("{key} in {}: expected a string", path.display()));
@@ -100,7 +100,7 @@ fn as_text(setting: &Setting, value: &Toml) -> Result<String, &'static str> {
 
 /// Reads `PEAT_*` variables. An unknown name is reported, so that a typo doesn't go unnoticed.
 pub(super) fn read_variables<'v>(
-    given: &mut Given,
+    given: &mut RawConfig,
     variables: impl Iterator<Item = (&'v String, &'v String)> + Clone,
 ) {
     let has = |name: &str| variables.clone().any(|(other, _)| other == name);
@@ -122,12 +122,12 @@ pub(super) fn read_variables<'v>(
                 given.problem(format!("{} and {name} are both set", setting.environment));
             }
             let text = Zeroizing::new(value.clone());
-            given.put(setting.key, Written::Text(text), origin);
+            given.put(setting.key, RawValue::Text(text), origin);
         } else if let Some(setting) = secret_of_file_variable(name) {
             if has(setting.environment) {
                 given.problem(format!("{} and {name} are both set", setting.environment));
             }
-            given.put(setting.key, Written::File(value.clone()), origin);
+            given.put(setting.key, RawValue::File(value.clone()), origin);
         } else if let Some((_, feature)) =
             MISSING_FEATURES.iter().find(|(prefix, _)| name.starts_with(prefix))
         {
@@ -158,15 +158,15 @@ fn is_service_link(name: &str, value: &str) -> bool {
 }
 
 /// Reads the flags, which have the highest precedence.
-pub(super) fn read_flags(given: &mut Given, flags: &Flags) {
+pub(super) fn read_flags(given: &mut RawConfig, flags: &Flags) {
     for setting in settings() {
         let Some(text) = flags.values.get(setting.key) else { continue };
         if setting.kind == Kind::Secret {
             let origin = format!("--{}", setting.file_flag);
-            given.put(setting.key, Written::File(text.clone()), origin);
+            given.put(setting.key, RawValue::File(text.clone()), origin);
         } else {
             let origin = format!("--{}", setting.flag);
-            given.put(setting.key, Written::Text(text.clone().into()), origin);
+            given.put(setting.key, RawValue::Text(text.clone().into()), origin);
         }
     }
 }

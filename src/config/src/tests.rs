@@ -10,12 +10,12 @@ use super::*;
 
 /// A fake environment with the variables and files that a test specifies.
 #[derive(Default)]
-struct Planted {
+struct FakeEnvironment {
     variables: BTreeMap<String, String>,
     files: BTreeMap<PathBuf, String>,
 }
 
-impl Planted {
+impl FakeEnvironment {
     fn variable(mut self, name: &str, value: &str) -> Self {
         self.variables.insert(name.into(), value.into());
         self
@@ -39,7 +39,7 @@ impl Planted {
     }
 }
 
-impl Environment for Planted {
+impl Environment for FakeEnvironment {
     fn variables(&self) -> BTreeMap<String, String> {
         self.variables.clone()
     }
@@ -68,7 +68,7 @@ fn flags(values: &[(&'static str, &str)]) -> Flags {
 
 #[test]
 fn default_is_a_single_node_cluster_on_loopback() {
-    let config = Planted::default().load().unwrap();
+    let config = FakeEnvironment::default().load().unwrap();
     assert_eq!(config.gateway.bind.to_string(), "127.0.0.1:8080");
     assert_eq!(config.gateway.data_dir, Path::new("./data"));
     assert_eq!(config.gateway.http_advertise.as_deref(), Some("http://127.0.0.1:8080"));
@@ -80,7 +80,7 @@ fn default_is_a_single_node_cluster_on_loopback() {
 
 #[test]
 fn flags_override_variables_and_variables_override_the_file() {
-    let planted = Planted::default()
+    let planted = FakeEnvironment::default()
         .file(
             "/etc/peat.toml",
             "[gateway]\nbind = \"127.0.0.1:1\"\ndata_dir = \"/file\"\n[log]\nfilter = \"warn\"",
@@ -96,7 +96,7 @@ fn flags_override_variables_and_variables_override_the_file() {
 
 #[test]
 fn config_flag_overrides_the_config_variable() {
-    let planted = Planted::default()
+    let planted = FakeEnvironment::default()
         .file("/a", "[log]\nfilter = \"warn\"")
         .file("/b", "[log]\nfilter = \"error\"")
         .variable("PEAT_CONFIG", "/a");
@@ -109,7 +109,7 @@ fn the_file_has_typed_values() {
     let text = "[gateway]\ninsecure_open = true\n[cluster]\nheartbeat_ms = 50\ninitial_peers = \
                 [\"127.0.0.1:7001\", \"127.0.0.1:7002\"]\npeer_bind = \"127.0.0.1:7001\"\n\
                 token_file = \"/token\"\n[keys]\nkek_file = \"/kek\"";
-    let planted = Planted::default()
+    let planted = FakeEnvironment::default()
         .file("/f", text)
         .file("/token", &format!("{TOKEN}\n"))
         .file("/kek", &format!("{}\n", "0a".repeat(32)))
@@ -123,7 +123,8 @@ fn the_file_has_typed_values() {
 
     let wrong =
         "[cluster]\nheartbeat_ms = \"50\"\ninitial_peers = \"a:1\"\n[gateway]\ninsecure_open = 1";
-    let problems = Planted::default().file("/f", wrong).variable("PEAT_CONFIG", "/f").problems();
+    let problems =
+        FakeEnvironment::default().file("/f", wrong).variable("PEAT_CONFIG", "/f").problems();
     for expected in ["an integer", "an array of strings", "true or false"] {
         assert!(problems.contains(expected), "{problems}");
     }
@@ -133,7 +134,8 @@ fn the_file_has_typed_values() {
 fn unknown_keys_are_rejected_with_their_path() {
     let text =
         "colour = 1\n[gateway]\nbnd = \"127.0.0.1:1\"\ndata_dir_file = \"/x\"\n[sinks]\na = 1";
-    let problems = Planted::default().file("/f", text).variable("PEAT_CONFIG", "/f").problems();
+    let problems =
+        FakeEnvironment::default().file("/f", text).variable("PEAT_CONFIG", "/f").problems();
     for key in ["unknown key colour", "gateway.bnd", "gateway.data_dir_file", "unknown key sinks"] {
         assert!(problems.contains(key), "{key} in {problems}");
     }
@@ -142,16 +144,18 @@ fn unknown_keys_are_rejected_with_their_path() {
 #[test]
 fn invalid_toml_is_rejected_with_the_line_number_but_not_its_text() {
     let text = "[gateway]\nadmin_token = \"canary\" oops";
-    let problems = Planted::default().file("/f", text).variable("PEAT_CONFIG", "/f").problems();
+    let problems =
+        FakeEnvironment::default().file("/f", text).variable("PEAT_CONFIG", "/f").problems();
     assert!(problems.contains("/f, line 2"), "{problems}");
     assert!(!problems.contains("canary"), "{problems}");
 }
 
 #[test]
 fn unknown_variables_are_rejected_and_kubernetes_service_links_ignored() {
-    let problems = Planted::default().variable("PEAT_GATEWAY_BNID", "127.0.0.1:1").problems();
+    let problems =
+        FakeEnvironment::default().variable("PEAT_GATEWAY_BNID", "127.0.0.1:1").problems();
     assert!(problems.contains("unknown environment variable PEAT_GATEWAY_BNID"), "{problems}");
-    let links = Planted::default()
+    let links = FakeEnvironment::default()
         .variable("PEAT_GATEWAY_SERVICE_HOST", "10.0.0.1")
         .variable("PEAT_GATEWAY_SERVICE_PORT", "8080")
         .variable("PEAT_GATEWAY_SERVICE_PORT_HTTP", "8080")
@@ -166,14 +170,14 @@ fn setting_of_a_missing_feature_is_rejected_with_the_feature_name() {
     for (variable, feature) in
         [("PEAT_INGRESS_NATS_URL", "ingress"), ("PEAT_STORAGE_BACKEND", "postgres")]
     {
-        let problems = Planted::default().variable(variable, "x").problems();
+        let problems = FakeEnvironment::default().variable(variable, "x").problems();
         assert!(problems.contains(variable) && problems.contains(feature), "{problems}");
     }
 }
 
 #[test]
 fn all_problems_are_reported_together() {
-    let problems = Planted::default()
+    let problems = FakeEnvironment::default()
         .variable("PEAT_GATEWAY_BIND", "everywhere")
         .variable("PEAT_HEARTBEAT_MS", "fast")
         .variable("PEAT_LOG_FORMAT", "xml")
@@ -189,7 +193,7 @@ fn all_problems_are_reported_together() {
 
 #[test]
 fn non_loopback_bind_without_credentials_is_rejected() {
-    let open = || Planted::default().variable("PEAT_GATEWAY_BIND", "0.0.0.0:8080");
+    let open = || FakeEnvironment::default().variable("PEAT_GATEWAY_BIND", "0.0.0.0:8080");
     assert!(open().problems().contains("PEAT_ADMIN_TOKEN"));
     let config = open().variable("PEAT_ADMIN_TOKEN", TOKEN).load().unwrap();
     assert_eq!(config.gateway.http_advertise.as_deref(), Some("http://host-1:8080"));
@@ -201,30 +205,31 @@ fn non_loopback_bind_without_credentials_is_rejected() {
 
 #[test]
 fn certificate_and_key_are_both_required_and_make_the_url_https() {
-    let cert = Planted::default().variable("PEAT_TLS_CERT", "/cert");
+    let cert = FakeEnvironment::default().variable("PEAT_TLS_CERT", "/cert");
     assert!(cert.problems().contains("PEAT_TLS_KEY"));
     let both = cert.variable("PEAT_TLS_KEY", "/key").load().unwrap();
     assert_eq!(both.gateway.http_advertise.as_deref(), Some("https://127.0.0.1:8080"));
-    let key = Planted::default().variable("PEAT_TLS_KEY", "/key");
+    let key = FakeEnvironment::default().variable("PEAT_TLS_KEY", "/key");
     assert!(key.problems().contains("PEAT_TLS_CERT"));
 }
 
 #[test]
 fn trusted_proxies_are_addresses_and_networks_and_nothing_else() {
-    let with = |list| Planted::default().variable("PEAT_TRUSTED_PROXIES", list);
+    let with = |list| FakeEnvironment::default().variable("PEAT_TRUSTED_PROXIES", list);
     let trusted = with("10.0.0.0/8, fd00::/8,192.0.2.7").load().unwrap().gateway.trusted_proxies;
     assert_eq!(trusted.len(), 3);
     assert!(trusted[1].contains("fd12::1".parse().unwrap()));
     let problems = with("10.0.0.0/8,balancer.example").problems();
     assert!(problems.contains("\"balancer.example\" is neither an address"), "{problems}");
     let file = "[gateway]\ntrusted_proxies = [\"192.0.2.7\"]";
-    let file = Planted::default().file("/f", file).variable("PEAT_CONFIG", "/f").load().unwrap();
+    let file =
+        FakeEnvironment::default().file("/f", file).variable("PEAT_CONFIG", "/f").load().unwrap();
     assert_eq!(file.gateway.trusted_proxies, ["192.0.2.7".parse().unwrap()]);
 }
 
 #[test]
 fn secrets_are_read_from_files_and_never_shown() {
-    let planted = Planted::default()
+    let planted = FakeEnvironment::default()
         .file("/run/token", "canary-canary-canary\n")
         .variable("PEAT_ADMIN_TOKEN_FILE", "/run/token")
         .variable("PEAT_KEK", &"ca".repeat(32));
@@ -236,12 +241,12 @@ fn secrets_are_read_from_files_and_never_shown() {
 
     let both = planted.variable("PEAT_ADMIN_TOKEN", TOKEN).problems();
     assert!(both.contains("both set"), "{both}");
-    let missing = Planted::default().variable("PEAT_KEK_FILE", "/nowhere").problems();
+    let missing = FakeEnvironment::default().variable("PEAT_KEK_FILE", "/nowhere").problems();
     assert!(missing.contains("/nowhere"), "{missing}");
 }
 
-fn member() -> Planted {
-    Planted::default()
+fn member() -> FakeEnvironment {
+    FakeEnvironment::default()
         .variable("PEAT_PEER_BIND", "127.0.0.1:7001")
         .variable("PEAT_INITIAL_PEERS", "127.0.0.1:7001, 127.0.0.1:7002")
         .variable("PEAT_CLUSTER_TOKEN", TOKEN)
@@ -251,7 +256,7 @@ fn member() -> Planted {
 #[test]
 fn cluster_member_requires_complete_and_consistent_settings() {
     assert!(member().load().is_ok());
-    let refused = |planted: Planted, expected: &str| {
+    let refused = |planted: FakeEnvironment, expected: &str| {
         let problems = planted.problems();
         assert!(problems.contains(expected), "{expected} in {problems}");
     };
@@ -273,19 +278,19 @@ fn cluster_member_requires_complete_and_consistent_settings() {
 
 #[test]
 fn plaintext_provider_must_be_selected_explicitly() {
-    let plaintext = Planted::default().variable("PEAT_KEY_PROVIDER", "plaintext");
+    let plaintext = FakeEnvironment::default().variable("PEAT_KEY_PROVIDER", "plaintext");
     assert!(plaintext.load().is_ok());
     let problems = plaintext.variable("PEAT_KEK", &"01".repeat(32)).problems();
     assert!(problems.contains("plaintext"), "{problems}");
-    let problems = Planted::default().variable("PEAT_KEY_PROVIDER", "Plaintext").problems();
+    let problems = FakeEnvironment::default().variable("PEAT_KEY_PROVIDER", "Plaintext").problems();
     assert!(problems.contains("not one of auto, local"), "{problems}");
 }
 
 const ARN: &str = "arn:aws:kms:eu-central-1:111122223333:key/1234abcd";
 
 /// A node that authenticates to Vault with a token.
-fn with_vault() -> Planted {
-    Planted::default()
+fn with_vault() -> FakeEnvironment {
+    FakeEnvironment::default()
         .variable("PEAT_VAULT_ADDR", "https://vault.example:8200")
         .variable("PEAT_VAULT_TOKEN", "s.canary")
 }
@@ -295,7 +300,7 @@ fn provider_of_a_missing_feature_is_rejected_with_the_feature_name() {
     for (planted, feature, there) in [
         (with_vault(), "vault", cfg!(feature = "vault")),
         (
-            Planted::default().variable("PEAT_KMS_KEY_ARN", ARN),
+            FakeEnvironment::default().variable("PEAT_KMS_KEY_ARN", ARN),
             "aws-kms",
             cfg!(feature = "aws-kms"),
         ),
@@ -313,16 +318,22 @@ fn provider_of_a_missing_feature_is_rejected_with_the_feature_name() {
 #[test]
 #[cfg(feature = "full")]
 fn key_provider_settings_must_be_consistent() {
-    let refused = |planted: Planted, expected: &str| {
+    let refused = |planted: FakeEnvironment, expected: &str| {
         let problems = planted.problems();
         assert!(problems.contains(expected), "{expected} in {problems}");
         assert!(!problems.contains("canary"), "{problems}");
     };
     let vault = |name: &str, value: &str| with_vault().variable(name, value);
-    refused(Planted::default().variable("PEAT_KEY_PROVIDER", "vault"), "set PEAT_VAULT_ADDR");
-    refused(Planted::default().variable("PEAT_KEY_PROVIDER", "aws-kms"), "set PEAT_KMS_KEY_ARN");
     refused(
-        Planted::default().variable("PEAT_VAULT_ADDR", "https://vault.example"),
+        FakeEnvironment::default().variable("PEAT_KEY_PROVIDER", "vault"),
+        "set PEAT_VAULT_ADDR",
+    );
+    refused(
+        FakeEnvironment::default().variable("PEAT_KEY_PROVIDER", "aws-kms"),
+        "set PEAT_KMS_KEY_ARN",
+    );
+    refused(
+        FakeEnvironment::default().variable("PEAT_VAULT_ADDR", "https://vault.example"),
         "set PEAT_VAULT_TOKEN",
     );
     refused(vault("PEAT_VAULT_ADDR", "http://vault.example"), "must begin with https://");
@@ -331,7 +342,7 @@ fn key_provider_settings_must_be_consistent() {
     refused(vault("PEAT_VAULT_SECRET_ID", "canary"), "the role ID");
     refused(vault("PEAT_VAULT_TRANSIT_KEY", "../sys/seal"), "keys.vault_transit_key");
     let alias = "arn:aws:kms:eu-central-1:111122223333:alias/peat";
-    refused(Planted::default().variable("PEAT_KMS_KEY_ARN", alias), "an alias");
+    refused(FakeEnvironment::default().variable("PEAT_KMS_KEY_ARN", alias), "an alias");
     assert!(vault("PEAT_VAULT_ADDR", "http://127.0.0.1:8200").load().is_ok());
     // During a migration both providers are configured, and `PEAT_KEY_PROVIDER` selects the target.
     let moving = vault("PEAT_KMS_KEY_ARN", ARN).variable("PEAT_KEY_PROVIDER", "vault");
@@ -350,7 +361,7 @@ fn every_setting_has_unique_names_and_a_valid_default() {
     }
     // Each default, given as a variable, is accepted.
     for setting in settings().filter(|setting| !setting.default.is_empty()) {
-        let planted = Planted::default().variable(setting.environment, setting.default);
+        let planted = FakeEnvironment::default().variable(setting.environment, setting.default);
         assert!(planted.load().is_ok(), "{}", setting.key);
     }
 }
@@ -370,7 +381,7 @@ fn the_reference_page_is_up_to_date() {
 
 #[test]
 fn disk_limits_are_validated_together() {
-    let problems = Planted::default()
+    let problems = FakeEnvironment::default()
         .variable("PEAT_DISK_STALL_MS", "50")
         .variable("PEAT_DISK_FREE_PERCENT_MIN", "51")
         .variable("PEAT_LOG_MIB_MAX", "7")
@@ -379,21 +390,23 @@ fn disk_limits_are_validated_together() {
     for key in ["disk_stall_ms", "disk_free_percent_min", "log_mib_max", "scrub_mib_per_s"] {
         assert!(problems.contains(key), "{key} is missing in {problems}");
     }
-    let late = Planted::default()
+    let late = FakeEnvironment::default()
         .variable("PEAT_DISK_STALL_MS", "5000")
         .variable("PEAT_DISK_STALL_RESTART_S", "5");
     assert!(late.problems().contains("disk_stall_restart_s"));
     let off = ["PEAT_DISK_STALL_RESTART_S", "PEAT_DISK_FREE_MIB_MIN", "PEAT_LOG_MIB_MAX"];
-    let off = off.iter().fold(Planted::default(), |planted, name| planted.variable(name, "0"));
+    let off =
+        off.iter().fold(FakeEnvironment::default(), |planted, name| planted.variable(name, "0"));
     assert!(off.load().is_ok(), "0 disables each of them");
 }
 
 #[test]
 fn backups_require_a_path_outside_the_data_directory_and_valid_numbers() {
-    let good = Planted::default().variable("PEAT_BACKUP_DIR", "/backups").load().unwrap().backup;
+    let good =
+        FakeEnvironment::default().variable("PEAT_BACKUP_DIR", "/backups").load().unwrap().backup;
     assert_eq!((good.interval_s, good.keep), (3600, 24));
-    assert!(Planted::default().load().unwrap().backup.dir.is_none());
-    let problems = Planted::default()
+    assert!(FakeEnvironment::default().load().unwrap().backup.dir.is_none());
+    let problems = FakeEnvironment::default()
         .variable("PEAT_GATEWAY_DATA_DIR", "/data")
         .variable("PEAT_BACKUP_DIR", "/data/backups")
         .variable("PEAT_BACKUP_INTERVAL_S", "0")

@@ -10,7 +10,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::access::{Operation, Resource, authorize};
-use super::place::Place;
+use super::formation_ref::FormationRef;
 use super::presence::Links;
 use super::{Call, Error, Kind, Reply, Service};
 
@@ -68,7 +68,7 @@ impl Service {
             authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
         }
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let snapshot = self.read(call).await?;
         let (formation, index) = (place.formation(&snapshot)?, snapshot.index());
         let list = move |reader: &dyn Reader| {

@@ -23,8 +23,8 @@ use zeroize::Zeroizing;
 use super::access::{Operation, Resource, authorize};
 pub use super::credentials::{MeshCredentials, SharedKey};
 use super::disconnections;
-use super::meant::check_enrollment;
 use super::mesh_address::MeshAddresses;
+use super::unit_checks::check_enrollment;
 use super::{
     Call, Error, Kind, Page, Reply, Service, app_id, binding, org_id, seal_domain, unexpected,
 };

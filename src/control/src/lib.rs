@@ -17,28 +17,27 @@
 pub mod access;
 pub mod audit;
 pub mod backup;
-mod busy;
 pub mod cluster;
 pub mod completeness;
+mod cpu_pool;
 mod credentials;
 pub mod disconnections;
 pub mod documents;
 pub mod enrollment;
 mod error;
 pub mod flow;
+mod formation_ref;
 pub mod formations;
 pub mod jobs;
 pub mod journal;
 pub mod keys;
 pub mod limits;
-mod meant;
 pub mod members;
 #[cfg(any(test, feature = "test-support"))]
 pub mod memory;
 pub mod mesh_address;
 pub mod notices;
 pub mod organizations;
-mod place;
 pub mod presence;
 pub mod providers;
 pub mod reach;
@@ -54,6 +53,7 @@ pub mod status;
 pub mod stopping;
 #[cfg(test)]
 mod tests;
+mod unit_checks;
 pub mod upgrade;
 pub mod usage;
 pub mod vitals;
@@ -72,10 +72,10 @@ pub use cluster::{Cluster, Snapshot, SnapshotSource};
 pub use error::{Error, Kind};
 pub use refusals::Refusals;
 
+use formation_ref::{app_id, org_id};
 use mesh_address::MeshAddresses;
 use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_keys::{Binding, Keyring, SecretKind};
-use place::{app_id, org_id};
 
 /// Timeout for a proposal, after which its outcome is unknown.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -104,9 +104,9 @@ pub struct Service {
     flow: Arc<flow::Recorder>,
     completeness: Arc<completeness::Cache>,
     watchers: Arc<watch::Hub>,
-    busy: busy::BusyThreads<enrollment::Opened>,
-    rulebooks: Arc<enrollment::Rulebooks>,
-    attempts: Arc<enrollment::Attempts>,
+    busy: cpu_pool::CpuPool<enrollment::GenesisCache>,
+    rulebooks: Arc<enrollment::RuleSetCache>,
+    attempts: Arc<enrollment::EnrollmentLimiter>,
     providers: Arc<providers::Cache>,
     capacity: Arc<limits::Capacity>,
     refusals: Arc<Refusals>,
@@ -192,7 +192,7 @@ impl Service {
             flow: Arc::default(),
             completeness: Arc::default(),
             watchers: Arc::default(),
-            busy: busy::BusyThreads::default(),
+            busy: cpu_pool::CpuPool::default(),
             rulebooks: Arc::default(),
             attempts: Arc::default(),
             providers: Arc::default(),

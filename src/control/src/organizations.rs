@@ -8,7 +8,7 @@ use peat_gateway_state::record::{Organization, OrganizationQuotas};
 use peat_gateway_state::{Command, Outcome, query};
 
 use super::access::{Operation, Resource, authorize};
-use super::meant::check_quotas;
+use super::unit_checks::check_quotas;
 use super::{Call, Error, Page, Reply, Service, org_id, unexpected};
 
 impl Service {

@@ -7,7 +7,7 @@ use peat_gateway_state::record::{Certificate, Formation, FormationStatus, Peer};
 use peat_gateway_state::{Reader, Space, keys, query};
 
 use super::access::{Operation, Resource, authorize};
-use super::place::Place;
+use super::formation_ref::FormationRef;
 use super::reach::{Bookmark, Reach};
 use super::{Call, Error, Page, Reply, Service};
 
@@ -74,7 +74,7 @@ impl Service {
     ) -> Result<Reply<Page<MetPeer>>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
-        let Place { org, app } = Place::parse(org, app)?;
+        let FormationRef { org, app } = FormationRef::parse(org, app)?;
         self.read_at_length(call, move |reader, _| {
             let formation = query::formation(reader, &org, &app)?
                 .ok_or_else(|| Error::not_found("formation", app.as_str()))?;

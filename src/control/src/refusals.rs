@@ -8,7 +8,7 @@ use peat_gateway_state::Actor;
 use peat_gateway_state::command::{REFUSALS_PER_COMMAND_MAX, RefusalRecord};
 use tokio_util::sync::CancellationToken;
 
-use super::place::Place;
+use super::formation_ref::FormationRef;
 use super::{Caller, Error, Kind, Service};
 
 /// How long rejections are aggregated before they are written.
@@ -24,10 +24,10 @@ const OTHER: &str = "other";
 /// Counters that haven't been written yet. Holds at most [`REFUSALS_PER_COMMAND_MAX`] of them. Rejections from
 /// further sources share one counter.
 #[derive(Default)]
-pub struct Refusals(Mutex<BTreeMap<Refused, u32>>);
+pub struct Refusals(Mutex<BTreeMap<RejectionKey, u32>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Refused {
+struct RejectionKey {
     source: String,
     principal: String,
     target: String,
@@ -39,20 +39,20 @@ impl Refusals {
     /// existing formation.
     pub fn count(&self, source: &str, caller: &Caller, target: String, code: String) {
         let mut counts = self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        let mut refused = Refused {
+        let mut refused = RejectionKey {
             source: source.to_owned(),
             principal: caller.name().to_owned(),
             target,
             code,
         };
-        let of_source = |kept: &Refused| kept.source == refused.source;
+        let of_source = |kept: &RejectionKey| kept.source == refused.source;
         if !counts.contains_key(&refused)
             && counts.keys().filter(|kept| of_source(kept)).count() >= PLACES_PER_SOURCE_MAX - 1
         {
-            refused = Refused { target: OTHER.to_owned(), code: OTHER.to_owned(), ..refused };
+            refused = RejectionKey { target: OTHER.to_owned(), code: OTHER.to_owned(), ..refused };
         }
         if !counts.contains_key(&refused) && counts.len() >= REFUSALS_PER_COMMAND_MAX - 1 {
-            refused = Refused {
+            refused = RejectionKey {
                 source: OTHER.to_owned(),
                 principal: Caller::Anonymous.name().to_owned(),
                 target: OTHER.to_owned(),
@@ -124,7 +124,7 @@ impl Service {
     /// Returns the audit target for a rejected device request: the operation and the formation. An unknown
     /// formation is omitted, so that a device can't inject text into the audit log.
     async fn refusal_target(&self, asked: String, org: &str, app: &str) -> String {
-        let Ok(place) = Place::parse(org, app) else { return asked };
+        let Ok(place) = FormationRef::parse(org, app) else { return asked };
         match self.read_here().await {
             Ok(snapshot) if place.formation(&snapshot).is_ok() => format!("{asked} {org}/{app}"),
             _ => asked,

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use super::access::{Operation, Resource, authorize};
 use super::disconnections::{self, AffectedDevice};
-use super::usage::Enrolled;
+use super::usage::EnrollmentCounts;
 use super::{Call, Error, Kind, Reply, Service, app_id, org_id};
 
 /// The part of an organization that would be deleted.
@@ -103,7 +103,7 @@ impl Service {
 fn count(reader: &dyn Reader, formations: &[Formation], sinks: &[Sink]) -> Result<Removal, Error> {
     let mut removal = Removal::default();
     for formation in formations {
-        let enrolled = Enrolled::in_formation(reader, formation)?;
+        let enrolled = EnrollmentCounts::in_formation(reader, formation)?;
         removal.formations += 1;
         removal.connected_devices.extend(disconnections::connected(reader, formation)?);
         removal.certificates += enrolled.certificates;

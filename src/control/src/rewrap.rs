@@ -92,8 +92,8 @@ async fn follow(work: LeaderWork) {
             match step(&work).await {
                 Ok(true) => continue,
                 Ok(false) => configuration = newest,
-                Err(Stop::Deposed) => return std::future::pending().await,
-                Err(Stop::Retry(reason)) => {
+                Err(StepError::Deposed) => return std::future::pending().await,
+                Err(StepError::Retry(reason)) => {
                     warn!(reason, "failed to re-wrap secrets; retrying");
                     tokio::time::sleep(RETRY_DELAY).await;
                     continue;
@@ -108,21 +108,21 @@ async fn follow(work: LeaderWork) {
 
 /// Why a step failed.
 #[derive(Debug)]
-enum Stop {
+enum StepError {
     /// This node lost leadership. The next leader resumes the re-wrap.
     Deposed,
     /// The step may succeed on retry.
     Retry(String),
 }
 
-impl From<ReadError> for Stop {
+impl From<ReadError> for StepError {
     fn from(error: ReadError) -> Self {
-        Stop::Retry(error.to_string())
+        StepError::Retry(error.to_string())
     }
 }
 
 /// The secrets and settings that one step works on.
-struct Part {
+struct RewrapBatch {
     rewrap: KeyRewrap,
     settings: ClusterSettings,
     rows: Vec<SealedRow>,
@@ -131,14 +131,14 @@ struct Part {
 }
 
 /// Re-wraps the next batch of secrets. Returns `false` if there is nothing to do.
-async fn step(leader: &impl Leader) -> Result<bool, Stop> {
-    let Some(Part { rewrap, settings, rows, last }) = leader.look(next_part)? else {
+async fn step(leader: &impl Leader) -> Result<bool, StepError> {
+    let Some(RewrapBatch { rewrap, settings, rows, last }) = leader.look(next_part)? else {
         return Ok(false);
     };
     // Each node activates the new key on its own, and the leader must have done so before
     // re-wrapping.
     if !leader.keyring().activate(&settings.key_check) {
-        return Err(Stop::Retry(format!("this node doesn't have the key {}", rewrap.key)));
+        return Err(StepError::Retry(format!("this node doesn't have the key {}", rewrap.key)));
     }
     let began = tokio::time::Instant::now();
     let mut done = RewrapSecrets {
@@ -181,7 +181,7 @@ async fn step(leader: &impl Leader) -> Result<bool, Stop> {
         commit(leader, done).await?;
     }
     if let Some(reason) = waits_for {
-        return Err(Stop::Retry(reason));
+        return Err(StepError::Retry(reason));
     }
     let pace = Duration::from_secs(1) * looked_at / rewrap.rows_per_second.max(1);
     tokio::time::sleep_until(began + pace).await;
@@ -189,7 +189,7 @@ async fn step(leader: &impl Leader) -> Result<bool, Stop> {
 }
 
 /// Reads the secrets for the next step. Returns `None` if no re-wrap is in progress.
-fn next_part(view: &dyn Reader) -> Result<Option<Part>, ReadError> {
+fn next_part(view: &dyn Reader) -> Result<Option<RewrapBatch>, ReadError> {
     let under_way = query::key_rewrap(view)?.filter(|rewrap| rewrap.finished_at.is_none());
     let (Some(rewrap), Some(settings)) = (under_way, query::settings(view)?) else {
         return Ok(None);
@@ -205,7 +205,7 @@ fn next_part(view: &dyn Reader) -> Result<Option<Part>, ReadError> {
         rows.push(row);
         true
     })?;
-    Ok(Some(Part { rewrap, settings, rows, last }))
+    Ok(Some(RewrapBatch { rewrap, settings, rows, last }))
 }
 
 /// Returns a secret's envelope under the new key, or `None` if the secret already uses that key.
@@ -237,20 +237,20 @@ fn replacement(row: &SealedRow, envelope: Vec<u8>) -> RewrappedRow {
     }
 }
 
-async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), Stop> {
+async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), StepError> {
     let (ended, key_found) = (step.after.is_empty(), step.rows.len());
     match leader.commit(Command::RewrapSecrets(step)).await {
         // Another re-wrap has started. The next read picks it up.
-        Ok(Outcome::Refused(refusal)) => Err(Stop::Retry(refusal.detail)),
+        Ok(Outcome::Refused(refusal)) => Err(StepError::Retry(refusal.detail)),
         Ok(_) => {
             if ended {
                 info!(rewrapped = key_found, "finished a re-wrap pass over all secrets");
             }
             Ok(())
         }
-        Err(ProposeError::NotLeader) => Err(Stop::Deposed),
+        Err(ProposeError::NotLeader) => Err(StepError::Deposed),
         // The next read shows whether the step was applied, and steps are idempotent.
-        Err(error) => Err(Stop::Retry(error.to_string())),
+        Err(error) => Err(StepError::Retry(error.to_string())),
     }
 }
 
@@ -284,13 +284,13 @@ mod tests {
     const SECRETS_PER_SECOND: u32 = 10;
 
     /// The leader of an in-memory cluster. Records the time of each commit and how many secrets it covered.
-    struct Watched {
+    struct RecordingLeader {
         cluster: Arc<Memory>,
         keyring: Keyring,
         commits: Mutex<Vec<(Instant, u32)>>,
     }
 
-    impl Leader for Watched {
+    impl Leader for RecordingLeader {
         fn fence(&self) -> Fence {
             self.cluster.fence()
         }
@@ -326,7 +326,7 @@ mod tests {
     }
 
     /// Creates a cluster with two keys and starts rotating from one to the other.
-    async fn moving() -> Watched {
+    async fn moving() -> RecordingLeader {
         let key = |byte| KeySource::Local(Kek::from_bytes(&[byte; 32]));
         let keyring = Keyring::new(vec![key(2), key(1)]);
         let keys = keyring.key_names();
@@ -349,7 +349,7 @@ mod tests {
             service.create_formation(&call(), "acme", new).await.unwrap();
         }
         service.rotate_keys(&call(), SECRETS_PER_SECOND).await.unwrap();
-        Watched { cluster, keyring, commits: Mutex::default() }
+        RecordingLeader { cluster, keyring, commits: Mutex::default() }
     }
 
     #[tokio::test(start_paused = true)]

@@ -116,7 +116,8 @@ fn of_formation(
             true
         },
     )?;
-    let Enrolled { certificates, waiting, tokens } = Enrolled::in_formation(reader, formation)?;
+    let EnrollmentCounts { certificates, waiting, tokens } =
+        EnrollmentCounts::in_formation(reader, formation)?;
     Ok(FormationUsage {
         app_id: app_id.to_string(),
         certificates: quota(certificates, quotas.max_peers_per_formation),
@@ -129,13 +130,13 @@ fn of_formation(
 
 /// A formation's current enrollment counts. The stored counters still include items that have expired since
 /// the last enrollment.
-pub(super) struct Enrolled {
+pub(super) struct EnrollmentCounts {
     pub(super) certificates: u64,
     pub(super) waiting: u64,
     pub(super) tokens: u32,
 }
 
-impl Enrolled {
+impl EnrollmentCounts {
     pub(super) fn in_formation(reader: &dyn Reader, formation: &Formation) -> Result<Self, Error> {
         let Formation { org_id, app_id, .. } = formation;
         let counters = query::enrollment_counters(reader, org_id, app_id)?;

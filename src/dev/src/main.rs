@@ -11,8 +11,8 @@
 //! children exit with it ([`process`]).
 
 mod certificates;
+mod demo;
 mod directory;
-mod facts;
 mod input;
 mod names;
 mod plan;
@@ -20,7 +20,7 @@ mod process;
 mod screen;
 mod setup;
 mod sink_tail;
-mod stage;
+mod status;
 
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
@@ -35,11 +35,11 @@ use thiserror::Error;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{MissedTickBehavior, interval};
 
+use demo::Demo;
 use directory::Directory;
 use input::{Input, Request};
 use plan::Plan;
 use screen::Screen;
-use stage::Stage;
 
 /// How often the status is fetched and displayed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -203,7 +203,7 @@ async fn run(arguments: Arguments) -> Result<(), DevError> {
     let plan = Plan::load_or_make(directory.path(), arguments.nodes)?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut stage = Stage::new(&directory, &plan, http_ports, &arguments)?;
+    let mut stage = Demo::new(&directory, &plan, http_ports, &arguments)?;
     let set_up = tokio::select! {
         done = setup::run(&mut stage) => done,
         _ = terminate.recv() => Err(DevError::Interrupted),
@@ -233,7 +233,7 @@ async fn run(arguments: Arguments) -> Result<(), DevError> {
 
 /// Displays the status and handles user input until the user quits or a signal arrives.
 async fn attend(
-    stage: &mut Stage,
+    stage: &mut Demo,
     plain: bool,
     signalled: &mut (impl Future<Output = ()> + Unpin),
 ) -> Result<(), DevError> {

@@ -9,7 +9,7 @@ use ratatui::widgets::{Block, Paragraph, Row, Table};
 use ratatui::{DefaultTerminal, Frame};
 use serde_json::Value;
 
-use super::stage::Stage;
+use super::demo::Demo;
 
 /// Height of the messages pane in lines, including its border.
 const MESSAGES_HEIGHT: u16 = 8;
@@ -32,7 +32,7 @@ impl Screen {
     ///
     /// # Errors
     /// The terminal is gone.
-    pub(super) fn draw(&mut self, stage: &mut Stage) -> io::Result<()> {
+    pub(super) fn draw(&mut self, stage: &mut Demo) -> io::Result<()> {
         stage.enter_screen();
         self.terminal.draw(|frame| draw(frame, stage)).map(drop)
     }
@@ -44,7 +44,7 @@ impl Drop for Screen {
     }
 }
 
-fn draw(frame: &mut Frame, stage: &Stage) {
+fn draw(frame: &mut Frame, stage: &Demo) {
     let nodes_height = u16::try_from(stage.nodes.len()).unwrap_or(u16::MAX).saturating_add(3);
     let [link, nodes, flow, messages, sink, keys] = Layout::vertical([
         Constraint::Length(1),
@@ -70,7 +70,7 @@ fn draw(frame: &mut Frame, stage: &Stage) {
     frame.render_widget(Line::styled(help, Style::new().add_modifier(Modifier::DIM)), keys);
 }
 
-fn node_table(stage: &Stage) -> Table<'static> {
+fn node_table(stage: &Demo) -> Table<'static> {
     let rows: Vec<Row> = stage
         .nodes
         .iter()
@@ -107,7 +107,7 @@ fn node_table(stage: &Stage) -> Table<'static> {
     Table::new(rows, widths).header(header).block(Block::bordered().title(" peat-gateway dev "))
 }
 
-fn flow_line(stage: &Stage) -> Paragraph<'static> {
+fn flow_line(stage: &Demo) -> Paragraph<'static> {
     let rates = stage.facts.rates();
     let (mesh, journal, sink) = stage.facts.totals();
     let mut text = format!(

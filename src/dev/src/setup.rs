@@ -7,10 +7,10 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::DevError;
+use super::demo::Demo;
 use super::directory::write_private;
-use super::facts::ServerSink;
 use super::names::{AT_SERVERS, FORMATION, MESH_NODE, ORG, SINK};
-use super::stage::Stage;
+use super::status::ServerSink;
 
 /// Timeout for one step, long enough for a slow machine.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 ///
 /// # Errors
 /// A process exited, or a step was rejected or timed out.
-pub(super) async fn run(stage: &mut Stage) -> Result<(), DevError> {
+pub(super) async fn run(stage: &mut Demo) -> Result<(), DevError> {
     stage.say(&format!("starting {} nodes in {}", stage.nodes.len(), stage.directory.display()));
     for node in &mut stage.nodes {
         node.start()?;
@@ -47,7 +47,7 @@ pub(super) async fn run(stage: &mut Stage) -> Result<(), DevError> {
     Ok(())
 }
 
-async fn ready(stage: &mut Stage, node: usize) -> Result<(), DevError> {
+async fn ready(stage: &mut Demo, node: usize) -> Result<(), DevError> {
     let begin = Instant::now();
     let client = stage
         .client_of(node)
@@ -67,7 +67,7 @@ async fn ready(stage: &mut Stage, node: usize) -> Result<(), DevError> {
 }
 
 /// Runs a step, retrying while the cluster isn't ready.
-async fn step(stage: &mut Stage, name: &'static str, call: Call) -> Result<Value, DevError> {
+async fn step(stage: &mut Demo, name: &'static str, call: Call) -> Result<Value, DevError> {
     let begin = Instant::now();
     loop {
         match stage.client.call(call.clone()).await {
@@ -93,7 +93,7 @@ fn can_wait(error: &CallError) -> bool {
 
 /// Returns a resource that an earlier run created, or creates it.
 async fn ensure(
-    stage: &mut Stage,
+    stage: &mut Demo,
     name: &'static str,
     path: &[&str],
     create: Call,
@@ -106,7 +106,7 @@ async fn ensure(
     }
 }
 
-async fn formation(stage: &mut Stage) -> Result<(), DevError> {
+async fn formation(stage: &mut Demo) -> Result<(), DevError> {
     let peers = json!([format!("{MESH_NODE}@127.0.0.1:{}", stage.mesh_node_port)]);
     let call = Call::new(Method::POST, &["orgs", ORG, "formations"]).body(json!({
         "app_id": FORMATION,
@@ -126,7 +126,7 @@ async fn formation(stage: &mut Stage) -> Result<(), DevError> {
     Ok(())
 }
 
-async fn sink(stage: &mut Stage) -> Result<(), DevError> {
+async fn sink(stage: &mut Demo) -> Result<(), DevError> {
     let path = ["orgs", ORG, "sinks"];
     let sinks = stage
         .client
@@ -152,7 +152,7 @@ async fn sink(stage: &mut Stage) -> Result<(), DevError> {
 
 /// Names a sink in a separate request, so that a rejection affects only the name. A cluster from an older run
 /// may not support names yet, or the user may have given the name to another sink.
-async fn name_sink(stage: &mut Stage, id: &str, name: &str) -> Result<(), DevError> {
+async fn name_sink(stage: &mut Demo, id: &str, name: &str) -> Result<(), DevError> {
     let call = Call::new(Method::PATCH, &["orgs", ORG, "sinks", id]).body(json!({"name": name}));
     match step(stage, "name a sink", call).await {
         Err(DevError::Step {
@@ -168,7 +168,7 @@ async fn name_sink(stage: &mut Stage, id: &str, name: &str) -> Result<(), DevErr
 
 /// Creates a sink for each configured server, starting with a snapshot of all documents. Deletes such sinks
 /// from earlier runs, because their servers may be gone.
-async fn server_sinks(stage: &mut Stage, earlier: &[Value]) -> Result<(), DevError> {
+async fn server_sinks(stage: &mut Demo, earlier: &[Value]) -> Result<(), DevError> {
     let id = |sink: &Value| sink["sink_id"].as_str().unwrap_or_default().to_owned();
     for sink in earlier
         .iter()
@@ -189,7 +189,7 @@ async fn server_sinks(stage: &mut Stage, earlier: &[Value]) -> Result<(), DevErr
     Ok(())
 }
 
-async fn mesh_node(stage: &mut Stage, rate: u32) -> Result<(), DevError> {
+async fn mesh_node(stage: &mut Demo, rate: u32) -> Result<(), DevError> {
     let path = ["orgs", ORG, "formations", FORMATION, "credentials"];
     let body = step(stage, "fetch the mesh node's credentials", Call::get(&path)).await?;
     let credentials =

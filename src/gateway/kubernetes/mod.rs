@@ -10,8 +10,8 @@
 //! consensus validates, audits and commits. While the API server is unreachable, nothing changes and the gateway
 //! keeps serving.
 
+mod bootstrap;
 mod client;
-mod founding;
 mod label;
 mod members;
 mod pods;
@@ -81,7 +81,7 @@ impl StatefulSet {
         if let Err(error) = registry.register(Box::new(failing.clone())) {
             tracing::error!(%error, "failed to register metric; each node needs its own registry");
         }
-        let duties = Duties { node: &node, notices, failing };
+        let duties = Reconciler { node: &node, notices, failing };
         // The tasks run concurrently, so that a slow membership change never delays the label.
         tokio::join!(
             duties.repeat("kubernetes_founding", || self.mind_founding(&node)),
@@ -92,13 +92,13 @@ impl StatefulSet {
 }
 
 /// Runs reconciliation tasks in a loop, and reports their failures in `/health`, the log and the metrics.
-struct Duties<'n> {
+struct Reconciler<'n> {
     node: &'n Handle,
     notices: Notices,
     failing: IntGaugeVec,
 }
 
-impl Duties<'_> {
+impl Reconciler<'_> {
     async fn repeat<F>(&self, duty: &'static str, once: impl Fn() -> F)
     where
         F: Future<Output = Result<(), String>>,

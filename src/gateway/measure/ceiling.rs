@@ -7,7 +7,7 @@ use std::time::Instant;
 use futures_util::future::try_join_all;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{
-    Delivery, Failure, NodeSettings, Opening, SinkType, fresh_signing_secret,
+    Delivery, Failure, NodeSettings, OpenContext, SinkType, fresh_signing_secret,
 };
 use peat_gateway_cdc::test_event;
 use peat_gateway_state::ids::{AppId, DocumentKey};
@@ -60,7 +60,7 @@ impl Ceiling {
             webhook_allow_private: true,
             ..NodeSettings::default()
         };
-        let destination = settings.open(&Opening::for_trial(
+        let destination = settings.open(&OpenContext::for_trial(
             &producer(0),
             &credentials.unwrap_or_default(),
             &node,

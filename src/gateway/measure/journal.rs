@@ -133,8 +133,8 @@ async fn carry_out(work: &LeaderWork, order: &Order) -> Result<Done, ProposeErro
     for producer in producers {
         match producer.await {
             Ok(Ok(part)) => latencies.extend(part),
-            Ok(Err(Broken::Unknown(error))) => broken = Some(error),
-            Ok(Err(Broken::Refused(reason))) => failure = Some(reason),
+            Ok(Err(ProducerError::Unknown(error))) => broken = Some(error),
+            Ok(Err(ProducerError::Refused(reason))) => failure = Some(reason),
             Err(error) => failure = Some(error.to_string()),
         }
     }
@@ -150,7 +150,7 @@ async fn carry_out(work: &LeaderWork, order: &Order) -> Result<Done, ProposeErro
 }
 
 /// Why a producer stopped early.
-enum Broken {
+enum ProducerError {
     /// The leader can't continue the load.
     Unknown(ProposeError),
     /// The state machine rejected a batch, which indicates a bug in this file.
@@ -179,7 +179,7 @@ impl Producer {
     }
 
     /// Appends until `end`, and returns the latency of each change sent since `start`.
-    async fn run(mut self, start: Instant, end: Instant) -> Result<Vec<Duration>, Broken> {
+    async fn run(mut self, start: Instant, end: Instant) -> Result<Vec<Duration>, ProducerError> {
         let mut latencies = Vec::new();
         loop {
             let command = self.command();
@@ -198,20 +198,20 @@ impl Producer {
     }
 
     /// Proposes a command and, like the observer, retries if the proposal had no effect.
-    async fn journal(&self, command: Command) -> Result<(), Broken> {
+    async fn journal(&self, command: Command) -> Result<(), ProducerError> {
         loop {
             match self.work.propose(command.clone()).await {
                 Ok(committed) => match committed.outcome {
                     Outcome::Appended { known: 0, .. } => return Ok(()),
                     other => {
                         let reason = format!("unexpected outcome for a batch: {other:?}");
-                        return Err(Broken::Refused(reason));
+                        return Err(ProducerError::Refused(reason));
                     }
                 },
                 Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
-                Err(error) => return Err(Broken::Unknown(error)),
+                Err(error) => return Err(ProducerError::Unknown(error)),
             }
         }
     }

@@ -9,19 +9,19 @@
 //! ```
 
 mod check;
-mod chores;
 mod completeness;
 mod expiry;
 mod held;
 mod http;
 mod initialize;
 mod keyring;
+mod leader_tasks;
 mod leadership;
 mod leadership_error;
 mod metrics;
 mod open_files;
+mod peer_queries;
 mod reload;
-mod respondent;
 mod sink_watch;
 mod stop;
 
@@ -176,7 +176,7 @@ where
     });
     let backups = backup::start(&config, &handle, &registry);
     let observer = observer(&config, &registry, &service, notices.clone())?;
-    let _respondent = respondent::start(&handle, &api_settings, &backups, &observer);
+    let _respondent = peer_queries::start(&handle, &api_settings, &backups, &observer);
     let completeness = completeness::watch(service.clone(), registry.clone(), notices.clone());
     let _completeness = AbortOnDropHandle::new(tokio::spawn(completeness));
     let _flow = AbortOnDropHandle::new(tokio::spawn(service.clone().record_flow()));
@@ -190,7 +190,7 @@ where
     let sink_watch = sink_watch::watch(registry.clone(), notices.clone(), handle.clone());
     let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
-    let chores = chores::Chores::new(&config, &service, &notices);
+    let chores = leader_tasks::LeaderTasks::new(&config, &service, &notices);
     let providers = service.clone();
     let leadership = Leadership {
         handle: handle.clone(),

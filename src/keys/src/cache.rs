@@ -14,7 +14,7 @@ use prometheus::IntGauge;
 use zeroize::Zeroizing;
 
 use super::envelope::KEY_BYTES;
-use super::trouble::Trouble;
+use super::provider_error::ProviderError;
 
 /// Maximum number of cached data keys. At the limit, the oldest is evicted.
 pub(super) const DATA_KEYS_MAX: usize = 4_096;
@@ -61,12 +61,12 @@ impl DataKeys {
     }
 
     /// Returns a cached data key as a fallback, if the type of provider failure allows it.
-    pub(super) fn during(&self, trouble: &Trouble, id: &Id) -> Option<DataKey> {
+    pub(super) fn during(&self, trouble: &ProviderError, id: &Id) -> Option<DataKey> {
         match trouble {
-            Trouble::Unavailable(_) => self.get(id, DATA_KEY_OUTAGE_AGE_MAX),
+            ProviderError::Unavailable(_) => self.get(id, DATA_KEY_OUTAGE_AGE_MAX),
             // Cached data keys must not keep a revoked key usable.
-            Trouble::Denied(_) => None,
-            Trouble::Refused(_) => {
+            ProviderError::Denied(_) => None,
+            ProviderError::Refused(_) => {
                 self.forget(id);
                 None
             }
@@ -124,9 +124,9 @@ mod tests {
     fn cached_keys_are_used_during_an_outage_but_not_when_access_is_denied() {
         let data_keys = DataKeys::new(IntGauge::new("count", "of keys").unwrap());
         data_keys.keep(id(1), Zeroizing::new([1; KEY_BYTES]));
-        assert!(data_keys.during(&Trouble::Denied("disabled".into()), &id(1)).is_none());
-        assert!(data_keys.during(&Trouble::Unavailable("down".into()), &id(1)).is_some());
-        assert!(data_keys.during(&Trouble::Refused("damaged".into()), &id(1)).is_none());
+        assert!(data_keys.during(&ProviderError::Denied("disabled".into()), &id(1)).is_none());
+        assert!(data_keys.during(&ProviderError::Unavailable("down".into()), &id(1)).is_some());
+        assert!(data_keys.during(&ProviderError::Refused("damaged".into()), &id(1)).is_none());
         assert!(data_keys.get(&id(1), DATA_KEY_AGE_MAX).is_none(), "a rejected key is evicted");
     }
 

@@ -16,7 +16,7 @@ use prometheus::{
 };
 use tracing::{info, warn};
 
-use super::trouble::Trouble;
+use super::provider_error::ProviderError;
 
 /// Timeout for one provider request, including any login. After it, the provider is considered unreachable.
 pub(super) const PROVIDER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -91,9 +91,9 @@ impl Metrics {
 }
 
 /// The state of a provider's current outage.
-struct Failing {
+struct Outage {
     since: Instant,
-    trouble: Trouble,
+    trouble: ProviderError,
     /// The earliest time for the next request.
     next: Instant,
 }
@@ -101,7 +101,7 @@ struct Failing {
 /// The timeout and circuit breaker of one provider.
 pub(super) struct Guard {
     key: String,
-    failing: Mutex<Option<Failing>>,
+    failing: Mutex<Option<Outage>>,
     metrics: Metrics,
 }
 
@@ -115,14 +115,14 @@ impl Guard {
     /// Returns the provider's current failure, if any.
     pub(super) fn problem(&self) -> Option<String> {
         let failing = self.lock();
-        let Failing { since, trouble, .. } = failing.as_ref()?;
+        let Outage { since, trouble, .. } = failing.as_ref()?;
         let seconds = since.elapsed().as_secs();
         Some(match trouble {
-            Trouble::Denied(reason) => format!(
+            ProviderError::Denied(reason) => format!(
                 "access to {} has been denied for {seconds} s: {reason}; secrets encrypted with it can no longer be read",
                 self.key
             ),
-            Trouble::Unavailable(reason) | Trouble::Refused(reason) => {
+            ProviderError::Unavailable(reason) | ProviderError::Refused(reason) => {
                 format!("{} has been failing for {seconds} s: {reason}", self.key)
             }
         })
@@ -133,24 +133,24 @@ impl Guard {
     pub(super) async fn ask<T>(
         &self,
         operation: &'static str,
-        request: impl Future<Output = Result<T, Trouble>>,
-    ) -> Result<T, Trouble> {
+        request: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
         if let Some(trouble) = self.left_alone() {
             return Err(trouble);
         }
         let began = Instant::now();
         let answer = match tokio::time::timeout(PROVIDER_TIMEOUT, request).await {
             Ok(answer) => answer,
-            Err(_) => Err(Trouble::Unavailable(format!(
+            Err(_) => Err(ProviderError::Unavailable(format!(
                 "no response within {} s",
                 PROVIDER_TIMEOUT.as_secs()
             ))),
         };
         let result = match &answer {
             Ok(_) => "done",
-            Err(Trouble::Refused(_)) => "refused",
-            Err(Trouble::Unavailable(_)) => "unavailable",
-            Err(Trouble::Denied(_)) => "denied",
+            Err(ProviderError::Refused(_)) => "refused",
+            Err(ProviderError::Unavailable(_)) => "unavailable",
+            Err(ProviderError::Denied(_)) => "denied",
         };
         self.metrics.requests.with_label_values(&[&self.key, operation, result]).inc();
         self.metrics
@@ -158,7 +158,9 @@ impl Guard {
             .with_label_values(&[&self.key])
             .observe(began.elapsed().as_secs_f64());
         match &answer {
-            Err(trouble @ (Trouble::Unavailable(_) | Trouble::Denied(_))) => self.failed(trouble),
+            Err(trouble @ (ProviderError::Unavailable(_) | ProviderError::Denied(_))) => {
+                self.failed(trouble)
+            }
             // A successful login doesn't prove that access to the key was restored.
             Ok(_) if operation == LOG_IN && self.is_denied() => {}
             _ => self.answered(),
@@ -167,16 +169,16 @@ impl Guard {
     }
 
     /// Returns the error to fail fast with while the breaker is open, or `None` if the request may proceed.
-    fn left_alone(&self) -> Option<Trouble> {
+    fn left_alone(&self) -> Option<ProviderError> {
         let mut failing = self.lock();
         let failing = failing.as_mut()?;
         let now = Instant::now();
         if now < failing.next {
             let later = |reason: &String| format!("{reason}; retrying shortly");
             return Some(match &failing.trouble {
-                Trouble::Denied(reason) => Trouble::Denied(later(reason)),
-                Trouble::Unavailable(reason) | Trouble::Refused(reason) => {
-                    Trouble::Unavailable(later(reason))
+                ProviderError::Denied(reason) => ProviderError::Denied(later(reason)),
+                ProviderError::Unavailable(reason) | ProviderError::Refused(reason) => {
+                    ProviderError::Unavailable(later(reason))
                 }
             });
         }
@@ -186,19 +188,21 @@ impl Guard {
     }
 
     fn is_denied(&self) -> bool {
-        self.lock().as_ref().is_some_and(|failing| matches!(failing.trouble, Trouble::Denied(_)))
+        self.lock()
+            .as_ref()
+            .is_some_and(|failing| matches!(failing.trouble, ProviderError::Denied(_)))
     }
 
-    fn failed(&self, trouble: &Trouble) {
+    fn failed(&self, trouble: &ProviderError) {
         let mut failing = self.lock();
         let now = Instant::now();
         let was_denied =
-            failing.as_ref().map(|failing| matches!(failing.trouble, Trouble::Denied(_)));
+            failing.as_ref().map(|failing| matches!(failing.trouble, ProviderError::Denied(_)));
         match trouble {
-            Trouble::Denied(reason) if was_denied != Some(true) => {
+            ProviderError::Denied(reason) if was_denied != Some(true) => {
                 warn!(key = self.key, reason, "the key provider denied access to the key");
             }
-            Trouble::Unavailable(reason) if was_denied != Some(false) => {
+            ProviderError::Unavailable(reason) if was_denied != Some(false) => {
                 warn!(key = self.key, reason, "the key provider is unavailable");
             }
             _ => {}
@@ -207,7 +211,7 @@ impl Guard {
             self.metrics.available.with_label_values(&[&self.key]).set(0);
         }
         let since = failing.as_ref().map_or(now, |failing| failing.since);
-        *failing = Some(Failing { since, trouble: trouble.clone(), next: now + PROVIDER_PAUSE });
+        *failing = Some(Outage { since, trouble: trouble.clone(), next: now + PROVIDER_PAUSE });
     }
 
     fn answered(&self) {
@@ -217,7 +221,7 @@ impl Guard {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Failing>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Outage>> {
         self.failing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -228,9 +232,9 @@ mod tests {
 
     use super::*;
 
-    fn unavailable<T>(answer: Result<T, Trouble>) -> String {
+    fn unavailable<T>(answer: Result<T, ProviderError>) -> String {
         match answer {
-            Err(Trouble::Unavailable(reason)) => reason,
+            Err(ProviderError::Unavailable(reason)) => reason,
             _ => panic!("the provider should have been unavailable"),
         }
     }
@@ -249,7 +253,7 @@ mod tests {
     #[tokio::test]
     async fn one_trial_request_runs_after_the_cooldown_and_success_closes_the_breaker() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
-        let down = || ready(Err::<(), _>(Trouble::Unavailable("connection refused".into())));
+        let down = || ready(Err::<(), _>(ProviderError::Unavailable("connection refused".into())));
         unavailable(guard.ask("wrap", down()).await);
         guard.lock().as_mut().unwrap().next = Instant::now();
         assert!(guard.left_alone().is_none(), "the first request after the cooldown proceeds");
@@ -262,10 +266,10 @@ mod tests {
     #[tokio::test]
     async fn successful_login_does_not_clear_a_denied_key() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
-        let denied = ready(Err::<(), _>(Trouble::Denied("permission denied".into())));
-        assert!(matches!(guard.ask("unwrap", denied).await, Err(Trouble::Denied(_))));
+        let denied = ready(Err::<(), _>(ProviderError::Denied("permission denied".into())));
+        assert!(matches!(guard.ask("unwrap", denied).await, Err(ProviderError::Denied(_))));
         let asked = async { panic!("the provider was called during the cooldown") };
-        assert!(matches!(guard.ask::<()>("unwrap", asked).await, Err(Trouble::Denied(_))));
+        assert!(matches!(guard.ask::<()>("unwrap", asked).await, Err(ProviderError::Denied(_))));
         guard.lock().as_mut().unwrap().next = Instant::now();
         assert!(guard.ask(LOG_IN, ready(Ok(()))).await.is_ok());
         assert!(guard.problem().unwrap().contains("has been denied"));
@@ -277,8 +281,8 @@ mod tests {
     #[tokio::test]
     async fn rejected_ciphertext_is_not_an_outage() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
-        let refusal = ready(Err::<(), _>(Trouble::Refused("invalid ciphertext".into())));
-        assert!(matches!(guard.ask("unwrap", refusal).await, Err(Trouble::Refused(_))));
+        let refusal = ready(Err::<(), _>(ProviderError::Refused("invalid ciphertext".into())));
+        assert!(matches!(guard.ask("unwrap", refusal).await, Err(ProviderError::Refused(_))));
         assert!(guard.problem().is_none());
     }
 }

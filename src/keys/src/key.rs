@@ -11,9 +11,9 @@ use super::guard::{Guard, LOG_IN};
 #[cfg(feature = "aws-kms")]
 use super::kms::KmsKey;
 use super::local::{self, Local};
+use super::provider_error::ProviderError;
 #[cfg(feature = "vault")]
 use super::transit::TransitKey;
-use super::trouble::Trouble;
 
 /// The name of the pseudo-key that stores secrets unencrypted.
 pub(super) const PLAINTEXT: &str = "plaintext";
@@ -105,7 +105,7 @@ impl Key {
     }
 
     /// Keeps this node logged in to the provider.
-    pub(super) async fn stay_logged_in(&self) -> Result<(), Trouble> {
+    pub(super) async fn stay_logged_in(&self) -> Result<(), ProviderError> {
         match &self.provider {
             #[cfg(feature = "vault")]
             Provider::Vault(key) => self.guarded(LOG_IN, key.stay_logged_in().boxed()).await,
@@ -114,7 +114,10 @@ impl Key {
     }
 
     /// Generates a data key and wraps it.
-    pub(super) async fn fresh(&self, binding: &Binding<'_>) -> Result<(DataKey, Vec<u8>), Trouble> {
+    pub(super) async fn fresh(
+        &self,
+        binding: &Binding<'_>,
+    ) -> Result<(DataKey, Vec<u8>), ProviderError> {
         #[cfg(feature = "aws-kms")]
         if let (Provider::AwsKms(key), Some(guard)) = (&self.provider, &self.guard) {
             return guard.ask("generate", key.generate(binding).boxed()).await;
@@ -130,7 +133,7 @@ impl Key {
         &self,
         binding: &Binding<'_>,
         data_key: &DataKey,
-    ) -> Result<Vec<u8>, Trouble> {
+    ) -> Result<Vec<u8>, ProviderError> {
         match &self.provider {
             Provider::Plaintext => Ok(Vec::new()),
             Provider::Local(key) => {
@@ -153,14 +156,14 @@ impl Key {
         &self,
         binding: &Binding<'_>,
         envelope: &Envelope<'_>,
-    ) -> Result<DataKey, Trouble> {
+    ) -> Result<DataKey, ProviderError> {
         match &self.provider {
             Provider::Plaintext => {
-                Err(Trouble::Refused("encryption is disabled on this node".into()))
+                Err(ProviderError::Refused("encryption is disabled on this node".into()))
             }
             Provider::Local(key) => key
                 .unwrap(&binding.bytes(), envelope)
-                .map_err(|fault| Trouble::Refused(fault.to_string())),
+                .map_err(|fault| ProviderError::Refused(fault.to_string())),
             #[cfg(feature = "vault")]
             Provider::Vault(key) => {
                 self.guarded("unwrap", key.unwrap(binding, envelope.wrapped_key).boxed()).await
@@ -173,14 +176,14 @@ impl Key {
     }
 
     /// Unwraps the data key of a version 1 envelope, which has no binding.
-    pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
+    pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, ProviderError> {
         match &self.provider {
             Provider::Plaintext => {
-                Err(Trouble::Refused("encryption is disabled on this node".into()))
+                Err(ProviderError::Refused("encryption is disabled on this node".into()))
             }
-            Provider::Local(key) => {
-                key.unwrap_v1(wrapped_key).map_err(|fault| Trouble::Refused(fault.to_string()))
-            }
+            Provider::Local(key) => key
+                .unwrap_v1(wrapped_key)
+                .map_err(|fault| ProviderError::Refused(fault.to_string())),
             #[cfg(feature = "vault")]
             Provider::Vault(key) => {
                 self.guarded("unwrap", key.unwrap_v1(wrapped_key).boxed()).await
@@ -193,11 +196,13 @@ impl Key {
     }
 
     /// Requests a new version of the key from the provider.
-    pub(super) async fn rotate(&self) -> Result<(), Trouble> {
+    pub(super) async fn rotate(&self) -> Result<(), ProviderError> {
         match &self.provider {
             #[cfg(feature = "vault")]
             Provider::Vault(key) => self.guarded("rotate", key.rotate().boxed()).await,
-            _ => Err(Trouble::Refused("its provider does not support on-demand rotation".into())),
+            _ => Err(ProviderError::Refused(
+                "its provider does not support on-demand rotation".into(),
+            )),
         }
     }
 
@@ -207,8 +212,8 @@ impl Key {
     async fn guarded<T>(
         &self,
         operation: &'static str,
-        request: BoxFuture<'_, Result<T, Trouble>>,
-    ) -> Result<T, Trouble> {
+        request: BoxFuture<'_, Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
         match &self.guard {
             Some(guard) => guard.ask(operation, request).await,
             None => request.await,
@@ -216,6 +221,6 @@ impl Key {
     }
 }
 
-fn fill(target: &mut [u8]) -> Result<(), Trouble> {
-    getrandom::fill(target).map_err(|error| Trouble::Unavailable(error.to_string()))
+fn fill(target: &mut [u8]) -> Result<(), ProviderError> {
+    getrandom::fill(target).map_err(|error| ProviderError::Unavailable(error.to_string()))
 }

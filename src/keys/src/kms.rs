@@ -24,7 +24,7 @@ use zeroize::Zeroizing;
 
 use super::Binding;
 use super::cache::DataKey;
-use super::trouble::Trouble;
+use super::provider_error::ProviderError;
 
 /// AWS KMS error codes that concern the key or this node's permissions rather than the service's health.
 const DENIED: [&str; 5] = [
@@ -55,7 +55,7 @@ impl KmsKey {
     pub(super) async fn generate(
         &self,
         binding: &Binding<'_>,
-    ) -> Result<(DataKey, Vec<u8>), Trouble> {
+    ) -> Result<(DataKey, Vec<u8>), ProviderError> {
         let request = self.client().await.generate_data_key().key_id(&self.arn);
         let request = request.key_spec(DataKeySpec::Aes256);
         let answer = request.set_encryption_context(Some(context(binding))).send().await;
@@ -67,7 +67,7 @@ impl KmsKey {
         &self,
         binding: &Binding<'_>,
         data_key: &DataKey,
-    ) -> Result<Vec<u8>, Trouble> {
+    ) -> Result<Vec<u8>, ProviderError> {
         let request = self.client().await.encrypt().key_id(&self.arn);
         let request = request.plaintext(Blob::new(data_key.as_slice()));
         let answer = request.set_encryption_context(Some(context(binding))).send().await;
@@ -78,12 +78,12 @@ impl KmsKey {
         &self,
         binding: &Binding<'_>,
         wrapped_key: &[u8],
-    ) -> Result<DataKey, Trouble> {
+    ) -> Result<DataKey, ProviderError> {
         self.decrypt(Some(context(binding)), wrapped_key).await
     }
 
     /// Unwraps a data key from the earlier single-node gateway, which used no encryption context.
-    pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
+    pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, ProviderError> {
         self.decrypt(None, wrapped_key).await
     }
 
@@ -91,7 +91,7 @@ impl KmsKey {
         &self,
         context: Option<HashMap<String, String>>,
         wrapped_key: &[u8],
-    ) -> Result<DataKey, Trouble> {
+    ) -> Result<DataKey, ProviderError> {
         // Specifying the key makes AWS reject a data key that was wrapped by another key.
         let request = self.client().await.decrypt().key_id(&self.arn);
         let request = request.ciphertext_blob(Blob::new(wrapped_key));
@@ -100,7 +100,7 @@ impl KmsKey {
             Some(
                 DecryptError::InvalidCiphertextException(_)
                 | DecryptError::IncorrectKeyException(_),
-            ) => Trouble::Refused(
+            ) => ProviderError::Refused(
                 "its data key could not be unwrapped: it is corrupt, or belongs to another record or cluster"
                     .to_owned(),
             ),
@@ -159,17 +159,17 @@ fn context(binding: &Binding<'_>) -> HashMap<String, String> {
     context
 }
 
-fn data_key(plaintext: Option<Blob>) -> Result<DataKey, Trouble> {
+fn data_key(plaintext: Option<Blob>) -> Result<DataKey, ProviderError> {
     let plaintext = plaintext.map(|blob| Zeroizing::new(blob.into_inner()));
-    super::local::data_key(plaintext).map_err(|fault| Trouble::Refused(fault.to_string()))
+    super::local::data_key(plaintext).map_err(|fault| ProviderError::Refused(fault.to_string()))
 }
 
-fn wrapped(ciphertext: Option<Blob>) -> Result<Vec<u8>, Trouble> {
-    let none = || Trouble::Unavailable("AWS KMS returned no wrapped key".to_owned());
+fn wrapped(ciphertext: Option<Blob>) -> Result<Vec<u8>, ProviderError> {
+    let none = || ProviderError::Unavailable("AWS KMS returned no wrapped key".to_owned());
     ciphertext.map(Blob::into_inner).ok_or_else(none)
 }
 
-fn unavailable<E, R>(error: &SdkError<E, R>) -> Trouble
+fn unavailable<E, R>(error: &SdkError<E, R>) -> ProviderError
 where
     E: ProvideErrorMetadata + std::error::Error + 'static,
     R: std::fmt::Debug + 'static,
@@ -186,7 +186,7 @@ where
         }
     };
     match error.code() {
-        Some(code) if DENIED.contains(&code) => Trouble::Denied(reason),
-        _ => Trouble::Unavailable(reason),
+        Some(code) if DENIED.contains(&code) => ProviderError::Denied(reason),
+        _ => ProviderError::Unavailable(reason),
     }
 }

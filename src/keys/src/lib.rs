@@ -40,13 +40,13 @@ mod kms;
 pub mod local;
 mod plaintext;
 pub mod prefetch;
+mod provider_error;
 pub mod report;
 pub mod ring;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "vault")]
 mod transit;
-mod trouble;
 #[cfg(feature = "vault")]
 mod vault;
 

@@ -25,7 +25,7 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(20);
 const CHANGE_PAUSE: Duration = Duration::from_secs(1);
 
 /// A secret that a new leader decrypts immediately.
-struct Needed {
+struct PrefetchItem {
     kind: SecretKind,
     org: String,
     record: String,
@@ -75,7 +75,7 @@ async fn round(handle: &Handle, keyring: &Keyring) -> Result<(), String> {
     let failed = |error: KeyError| error.to_string();
     keyring.probe(&key_check_binding(seal_domain), &key_check).await.map_err(failed)?;
     let mut last = Ok(());
-    for Needed { kind, org, record, version, envelope } in &needed {
+    for PrefetchItem { kind, org, record, version, envelope } in &needed {
         let binding = Binding { seal_domain, org, kind: *kind, record, version: *version };
         // A secret that can't be decrypted doesn't stop the others from being fetched.
         if let Err(error) = keyring.keep_warm(&binding, envelope).await {
@@ -86,7 +86,7 @@ async fn round(handle: &Handle, keyring: &Keyring) -> Result<(), String> {
 }
 
 /// Returns the secrets of active formations and enabled sinks, up to half the cache's capacity.
-fn needed(reader: &dyn Reader) -> Result<Vec<Needed>, ReadError> {
+fn needed(reader: &dyn Reader) -> Result<Vec<PrefetchItem>, ReadError> {
     let mut rows = Vec::new();
     for formation in query::active_formations(reader)? {
         let key = keys::formation(&formation.org_id, &formation.app_id);
@@ -101,7 +101,13 @@ fn needed(reader: &dyn Reader) -> Result<Vec<Needed>, ReadError> {
         let secret: Option<SealedSecret> = query::record(reader, space, &key)?;
         if let (Some(secret), Some(kind)) = (secret, SecretKind::of(space)) {
             let (version, envelope) = (secret.record_version, secret.envelope);
-            needed.push(Needed { kind, org: org.as_str().to_owned(), record, version, envelope });
+            needed.push(PrefetchItem {
+                kind,
+                org: org.as_str().to_owned(),
+                record,
+                version,
+                envelope,
+            });
         }
     }
     Ok(needed)

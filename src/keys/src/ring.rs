@@ -27,9 +27,9 @@ use super::key::{Key, PLAINTEXT, Provider, name_of, provider_name};
 #[cfg(feature = "aws-kms")]
 use super::kms::KmsKey;
 use super::local::{Kek, Local};
+use super::provider_error::ProviderError;
 #[cfg(feature = "vault")]
 use super::transit::TransitKey;
-use super::trouble::Trouble;
 use super::{Binding, KeyError, SECRET_BYTES_MAX, plaintext};
 
 /// A key as specified in the configuration.
@@ -188,9 +188,9 @@ impl Keyring {
     /// `Unavailable` if the provider is unreachable or doesn't create a new version.
     pub async fn rotate(&self, name: &str) -> Result<(), KeyError> {
         self.named(name)?.rotate().await.map_err(|trouble| match trouble {
-            Trouble::Unavailable(reason) | Trouble::Refused(reason) | Trouble::Denied(reason) => {
-                KeyError::Unavailable(reason)
-            }
+            ProviderError::Unavailable(reason)
+            | ProviderError::Refused(reason)
+            | ProviderError::Denied(reason) => KeyError::Unavailable(reason),
         })
     }
 
@@ -330,12 +330,12 @@ impl Keyring {
                 Ok(data_key) => {
                     return parsed.decrypt(&data_key).map_err(|fault| refused(fault.to_string()));
                 }
-                Err(Trouble::Unavailable(reason) | Trouble::Denied(reason)) => {
+                Err(ProviderError::Unavailable(reason) | ProviderError::Denied(reason)) => {
                     failure = KeyError::Unavailable(reason);
                 }
                 // An unavailable provider may have the right key, so keep its error.
-                Err(Trouble::Refused(_)) if matches!(failure, KeyError::Unavailable(_)) => {}
-                Err(Trouble::Refused(reason)) => failure = refused(reason),
+                Err(ProviderError::Refused(_)) if matches!(failure, KeyError::Unavailable(_)) => {}
+                Err(ProviderError::Refused(reason)) => failure = refused(reason),
             }
         }
         Err(failure)
@@ -440,10 +440,12 @@ impl Keyring {
         }
     }
 
-    fn trouble(&self, binding: &Binding<'_>, trouble: Trouble) -> KeyError {
+    fn trouble(&self, binding: &Binding<'_>, trouble: ProviderError) -> KeyError {
         match trouble {
-            Trouble::Unavailable(reason) | Trouble::Denied(reason) => KeyError::Unavailable(reason),
-            Trouble::Refused(reason) => refused(binding, reason),
+            ProviderError::Unavailable(reason) | ProviderError::Denied(reason) => {
+                KeyError::Unavailable(reason)
+            }
+            ProviderError::Refused(reason) => refused(binding, reason),
         }
     }
 

@@ -294,9 +294,9 @@ fn key_file_is_created_once_and_restricted_to_its_owner() {
 }
 
 /// A small pseudorandom number generator. Tests print its seed.
-struct Dice(u64);
+struct Xorshift(u64);
 
-impl Dice {
+impl Xorshift {
     fn roll(&mut self, sides: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -309,7 +309,7 @@ impl Dice {
 async fn no_mutation_of_an_envelope_decrypts_or_panics() {
     let seed = getrandom::u64().unwrap() | 1;
     eprintln!("seed {seed}");
-    let mut dice = Dice(seed);
+    let mut dice = Xorshift(seed);
     let rings = [Keyring::local(kek()), Keyring::plaintext()];
     let unsealed = rings[1].seal(&binding(), SECRET).await.unwrap();
     let samples = [bytes(GOLDEN_V2), bytes(GOLDEN_V1), unsealed];

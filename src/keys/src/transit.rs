@@ -19,8 +19,8 @@ use zeroize::Zeroizing;
 use super::Binding;
 use super::cache::DataKey;
 use super::envelope::{KEY_BYTES, PROVIDER_VAULT, wrap_context};
-use super::trouble::Trouble;
-use super::vault::{Vault, Wiped};
+use super::provider_error::ProviderError;
+use super::vault::{Vault, ZeroizedString};
 
 /// A key in the Transit engine.
 pub struct TransitKey {
@@ -37,7 +37,7 @@ pub struct TransitKey {
 
 #[derive(Serialize)]
 struct Encrypt<'a> {
-    plaintext: Wiped,
+    plaintext: ZeroizedString,
     context: &'a str,
 }
 
@@ -49,7 +49,7 @@ struct Decrypt<'a> {
 }
 
 #[derive(Deserialize)]
-struct Answer<T> {
+struct TransitResponse<T> {
     data: T,
 }
 
@@ -60,7 +60,7 @@ struct Encrypted {
 
 #[derive(Deserialize)]
 struct Decrypted {
-    plaintext: Wiped,
+    plaintext: ZeroizedString,
 }
 
 impl TransitKey {
@@ -100,7 +100,7 @@ impl TransitKey {
         &self,
         binding: &Binding<'_>,
         data_key: &DataKey,
-    ) -> Result<Vec<u8>, Trouble> {
+    ) -> Result<Vec<u8>, ProviderError> {
         self.derived.get_or_try_init(|| self.try_derived()).await?;
         self.encrypt(&self.context(binding), data_key).await
     }
@@ -109,17 +109,17 @@ impl TransitKey {
         &self,
         binding: &Binding<'_>,
         wrapped_key: &[u8],
-    ) -> Result<DataKey, Trouble> {
+    ) -> Result<DataKey, ProviderError> {
         self.decrypt(Some(&self.context(binding)), wrapped_key).await
     }
 
     /// Unwraps a data key from the earlier single-node gateway, which used a non-derived key and no context.
-    pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
+    pub(super) async fn unwrap_v1(&self, wrapped_key: &[u8]) -> Result<DataKey, ProviderError> {
         self.decrypt(None, wrapped_key).await
     }
 
     /// Requests a new version of the key from the server.
-    pub(super) async fn rotate(&self) -> Result<(), Trouble> {
+    pub(super) async fn rotate(&self) -> Result<(), ProviderError> {
         let path = format!("{}/keys/{}/rotate", self.mount, self.name);
         // Depending on its version, Vault returns either 204 or the key's metadata.
         let nothing = serde_json::Map::new();
@@ -127,19 +127,19 @@ impl TransitKey {
     }
 
     /// Renews the login when due.
-    pub(super) async fn stay_logged_in(&self) -> Result<(), Trouble> {
+    pub(super) async fn stay_logged_in(&self) -> Result<(), ProviderError> {
         self.vault.stay_logged_in().await
     }
 
     /// Verifies that key derivation is enabled: a sample encrypted with one context must not decrypt with
     /// another.
-    async fn try_derived(&self) -> Result<(), Trouble> {
+    async fn try_derived(&self) -> Result<(), ProviderError> {
         let sample = Zeroizing::new([0; KEY_BYTES]);
         let encrypted = self.encrypt(&STANDARD.encode("one context"), &sample).await?;
         match self.decrypt(Some(&STANDARD.encode("another one")), &encrypted).await {
-            Err(Trouble::Refused(_)) => Ok(()),
+            Err(ProviderError::Refused(_)) => Ok(()),
             Err(trouble) => Err(trouble),
-            Ok(_) => Err(Trouble::Unavailable(format!(
+            Ok(_) => Err(ProviderError::Unavailable(format!(
                 "the key {} does not have key derivation enabled: create another with derived=true",
                 self.id
             ))),
@@ -152,29 +152,34 @@ impl TransitKey {
         STANDARD.encode(Sha256::digest(context))
     }
 
-    async fn encrypt(&self, context: &str, data_key: &DataKey) -> Result<Vec<u8>, Trouble> {
+    async fn encrypt(&self, context: &str, data_key: &DataKey) -> Result<Vec<u8>, ProviderError> {
         let path = format!("{}/encrypt/{}", self.mount, self.name);
-        let plaintext = Wiped(Zeroizing::new(STANDARD.encode(data_key.as_slice())));
+        let plaintext = ZeroizedString(Zeroizing::new(STANDARD.encode(data_key.as_slice())));
         let answer = self.vault.post(&path, &Encrypt { plaintext, context }).await;
-        let Answer { data: Encrypted { ciphertext } } =
+        let TransitResponse { data: Encrypted { ciphertext } } =
             answer.map_err(|trouble| match trouble {
                 // An encrypt request has no ciphertext that could be invalid, so a rejection means that the
                 // key is unusable.
-                Trouble::Refused(reason) => Trouble::Unavailable(reason),
+                ProviderError::Refused(reason) => ProviderError::Unavailable(reason),
                 trouble => trouble,
             })?;
         self.saw(ciphertext.as_bytes());
         Ok(ciphertext.into_bytes())
     }
 
-    async fn decrypt(&self, context: Option<&str>, wrapped_key: &[u8]) -> Result<DataKey, Trouble> {
-        let ciphertext = str::from_utf8(wrapped_key)
-            .map_err(|_| Trouble::Refused("its data key is not a Vault ciphertext".to_owned()))?;
+    async fn decrypt(
+        &self,
+        context: Option<&str>,
+        wrapped_key: &[u8],
+    ) -> Result<DataKey, ProviderError> {
+        let ciphertext = str::from_utf8(wrapped_key).map_err(|_| {
+            ProviderError::Refused("its data key is not a Vault ciphertext".to_owned())
+        })?;
         let path = format!("{}/decrypt/{}", self.mount, self.name);
-        let Answer { data: Decrypted { plaintext } } =
+        let TransitResponse { data: Decrypted { plaintext } } =
             self.vault.post(&path, &Decrypt { ciphertext, context }).await?;
         let decoded = STANDARD.decode(plaintext.0.as_bytes()).ok().map(Zeroizing::new);
-        super::local::data_key(decoded).map_err(|fault| Trouble::Refused(fault.to_string()))
+        super::local::data_key(decoded).map_err(|fault| ProviderError::Refused(fault.to_string()))
     }
 }
 

@@ -23,7 +23,7 @@ use tokio::time::sleep;
 use zeroize::Zeroizing;
 
 use super::guard::PROVIDER_TIMEOUT;
-use super::trouble::Trouble;
+use super::provider_error::ProviderError;
 
 /// Maximum size of a response, in bytes. A data key and its wrapped form take a few hundred.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
@@ -81,22 +81,23 @@ pub struct GivenSecret {
 }
 
 impl GivenSecret {
-    async fn read(&self) -> Result<Wiped, Trouble> {
+    async fn read(&self) -> Result<ZeroizedString, ProviderError> {
         match &self.file {
             Some(path) => read(path).await,
-            None => Ok(Wiped(self.text.clone())),
+            None => Ok(ZeroizedString(self.text.clone())),
         }
     }
 }
 
-async fn read(path: &PathBuf) -> Result<Wiped, Trouble> {
-    let unusable =
-        |why: String| Trouble::Unavailable(format!("could not use {}: {why}", path.display()));
+async fn read(path: &PathBuf) -> Result<ZeroizedString, ProviderError> {
+    let unusable = |why: String| {
+        ProviderError::Unavailable(format!("could not use {}: {why}", path.display()))
+    };
     let bytes = tokio::fs::read(path).await.map(Zeroizing::new);
     let text = bytes.and_then(|bytes| decode(&bytes)).map(Zeroizing::new);
     let secret = Secret::saved(&text.map_err(|error| unusable(error.to_string()))?);
     let secret = secret.map_err(|why| unusable(format!("the secret is {why}")))?;
-    Ok(Wiped(Zeroizing::new(secret.expose().to_owned())))
+    Ok(ZeroizedString(Zeroizing::new(secret.expose().to_owned())))
 }
 
 /// Why the Vault client could not be created.
@@ -126,7 +127,7 @@ pub struct Vault {
 
 /// A Vault token with its lease.
 struct Session {
-    token: Wiped,
+    token: ZeroizedString,
     /// The token's renewal time and expiration time; `None` if it doesn't expire.
     lease: Option<(Instant, Instant)>,
     renewable: bool,
@@ -134,15 +135,15 @@ struct Session {
 
 /// A string in a request or response that is zeroized on drop.
 #[derive(Clone)]
-pub(super) struct Wiped(pub(super) Zeroizing<String>);
+pub(super) struct ZeroizedString(pub(super) Zeroizing<String>);
 
-impl<'de> Deserialize<'de> for Wiped {
+impl<'de> Deserialize<'de> for ZeroizedString {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         String::deserialize(from).map(|text| Self(Zeroizing::new(text)))
     }
 }
 
-impl Serialize for Wiped {
+impl Serialize for ZeroizedString {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(&self.0)
     }
@@ -150,25 +151,25 @@ impl Serialize for Wiped {
 
 /// The server's response to a login or renewal.
 #[derive(Deserialize)]
-struct Granted {
+struct AuthResponse {
     auth: Grant,
 }
 
 #[derive(Deserialize)]
 struct Grant {
-    client_token: Wiped,
+    client_token: ZeroizedString,
     lease_duration: u64,
     renewable: bool,
 }
 
 /// The server's response to a token lookup.
 #[derive(Deserialize)]
-struct LookedUp {
-    data: TokenFacts,
+struct LookupResponse {
+    data: TokenInfo,
 }
 
 #[derive(Deserialize)]
-struct TokenFacts {
+struct TokenInfo {
     /// In seconds; 0 if the token doesn't expire.
     ttl: u64,
     #[serde(default)]
@@ -176,16 +177,16 @@ struct TokenFacts {
 }
 
 #[derive(Deserialize)]
-struct Refusals {
+struct ErrorResponse {
     #[serde(default)]
     errors: Vec<String>,
 }
 
 /// A decoded response, or the status and message of an error response.
-type Answer<T> = Result<T, (StatusCode, String)>;
+type VaultResult<T> = Result<T, (StatusCode, String)>;
 
 impl Session {
-    fn new(token: Wiped, lease_seconds: u64, renewable: bool) -> Self {
+    fn new(token: ZeroizedString, lease_seconds: u64, renewable: bool) -> Self {
         let lease = (lease_seconds > 0).then(|| {
             let (now, lease) = (Instant::now(), Duration::from_secs(lease_seconds));
             (now + lease * 2 / 3, now + lease)
@@ -229,10 +230,11 @@ impl Vault {
         &self,
         path: &str,
         body: &impl Serialize,
-    ) -> Result<T, Trouble> {
+    ) -> Result<T, ProviderError> {
         let token = self.token().await?;
         let mut answer = self.send_until_synced(path, &token, body).await?;
-        let is_forbidden = |answer: &Answer<T>| matches!(answer, Err((StatusCode::FORBIDDEN, _)));
+        let is_forbidden =
+            |answer: &VaultResult<T>| matches!(answer, Err((StatusCode::FORBIDDEN, _)));
         if is_forbidden(&answer) && self.may_log_in_again().await {
             self.session.lock().await.take();
             let token = self.token().await?;
@@ -242,10 +244,12 @@ impl Vault {
             *self.vain_login.lock().await = vain;
         }
         answer.map_err(|(status, reason)| match status {
-            StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => Trouble::Denied(reason),
-            StatusCode::BAD_REQUEST if reason.contains(NO_SUCH_KEY) => Trouble::Denied(reason),
-            StatusCode::BAD_REQUEST => Trouble::Refused(reason),
-            _ => Trouble::Unavailable(reason),
+            StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => ProviderError::Denied(reason),
+            StatusCode::BAD_REQUEST if reason.contains(NO_SUCH_KEY) => {
+                ProviderError::Denied(reason)
+            }
+            StatusCode::BAD_REQUEST => ProviderError::Refused(reason),
+            _ => ProviderError::Unavailable(reason),
         })
     }
 
@@ -258,9 +262,9 @@ impl Vault {
     async fn send_until_synced<T: DeserializeOwned>(
         &self,
         path: &str,
-        token: &Wiped,
+        token: &ZeroizedString,
         body: &impl Serialize,
-    ) -> Result<Answer<T>, Trouble> {
+    ) -> Result<VaultResult<T>, ProviderError> {
         loop {
             let answer = self.send(Method::POST, path, Some(token), Some(body)).await?;
             if !matches!(&answer, Err((StatusCode::PRECONDITION_FAILED, _))) {
@@ -272,12 +276,12 @@ impl Vault {
     }
 
     /// Renews the token when due, so that an unused token doesn't expire.
-    pub(super) async fn stay_logged_in(&self) -> Result<(), Trouble> {
+    pub(super) async fn stay_logged_in(&self) -> Result<(), ProviderError> {
         self.token().await.map(drop)
     }
 
     /// Returns a valid token, renewing it or logging in as needed.
-    async fn token(&self) -> Result<Wiped, Trouble> {
+    async fn token(&self) -> Result<ZeroizedString, ProviderError> {
         let mut session = self.session.lock().await;
         if let Some(known) = session.as_ref() {
             match known.lease {
@@ -295,38 +299,38 @@ impl Vault {
         if session.is_none() {
             *session = Some(self.log_in().await?);
         }
-        session
-            .as_ref()
-            .map(|session| session.token.clone())
-            .ok_or_else(|| Trouble::Unavailable("the Vault login returned no token".to_owned()))
+        session.as_ref().map(|session| session.token.clone()).ok_or_else(|| {
+            ProviderError::Unavailable("the Vault login returned no token".to_owned())
+        })
     }
 
     /// Renews a token. Returns `None` if the server requires a new login.
-    async fn renewed(&self, token: &Wiped) -> Result<Option<Session>, Trouble> {
+    async fn renewed(&self, token: &ZeroizedString) -> Result<Option<Session>, ProviderError> {
         let nothing = serde_json::Map::new();
         let path = "auth/token/renew-self";
-        match self.send::<Granted>(Method::POST, path, Some(token), Some(&nothing)).await? {
-            Ok(Granted { auth }) => {
+        match self.send::<AuthResponse>(Method::POST, path, Some(token), Some(&nothing)).await? {
+            Ok(AuthResponse { auth }) => {
                 Ok(Some(Session::new(auth.client_token, auth.lease_duration, auth.renewable)))
             }
             Err(_) => Ok(None),
         }
     }
 
-    async fn log_in(&self) -> Result<Session, Trouble> {
+    async fn log_in(&self) -> Result<Session, ProviderError> {
         let refused = |(_, reason): (StatusCode, String)| {
-            Trouble::Unavailable(format!("login failed: {reason}"))
+            ProviderError::Unavailable(format!("login failed: {reason}"))
         };
         let (mount, body) = match &self.login {
             Login::Token(token) => {
                 let token = token.read().await?;
                 let path = "auth/token/lookup-self";
                 let none: Option<&()> = None;
-                let answer = self.send::<LookedUp>(Method::GET, path, Some(&token), none).await?;
-                let TokenFacts { ttl, renewable } = match answer {
+                let answer =
+                    self.send::<LookupResponse>(Method::GET, path, Some(&token), none).await?;
+                let TokenInfo { ttl, renewable } = match answer {
                     // Token self-lookup is granted by the `default` policy, which the token may lack. Its
                     // first use shows whether it works, and an expired token is reloaded from its file.
-                    Err((StatusCode::FORBIDDEN, _)) => TokenFacts { ttl: 0, renewable: false },
+                    Err((StatusCode::FORBIDDEN, _)) => TokenInfo { ttl: 0, renewable: false },
                     answer => answer.map_err(refused)?.data,
                 };
                 return Ok(Session::new(token, ttl, renewable));
@@ -350,7 +354,7 @@ impl Vault {
         // `vault auth list` shows a mount as `approle/`, and other commands as `auth/approle`.
         let mount = mount.trim_matches('/');
         let path = format!("auth/{}/login", mount.strip_prefix("auth/").unwrap_or(mount));
-        let answer = self.send::<Granted>(Method::POST, &path, None, Some(&body)).await?;
+        let answer = self.send::<AuthResponse>(Method::POST, &path, None, Some(&body)).await?;
         let Grant { client_token, lease_duration, renewable } = answer.map_err(refused)?.auth;
         Ok(Session::new(client_token, lease_duration, renewable))
     }
@@ -359,10 +363,10 @@ impl Vault {
         &self,
         method: Method,
         path: &str,
-        token: Option<&Wiped>,
+        token: Option<&ZeroizedString>,
         body: Option<&impl Serialize>,
-    ) -> Result<Answer<T>, Trouble> {
-        let unavailable = |error: reqwest::Error| Trouble::Unavailable(first_cause(&error));
+    ) -> Result<VaultResult<T>, ProviderError> {
+        let unavailable = |error: reqwest::Error| ProviderError::Unavailable(first_cause(&error));
         let mut request = self
             .client
             .request(method, format!("{}/v1/{path}", self.address))
@@ -381,18 +385,21 @@ impl Vault {
         let mut bytes = Zeroizing::new(Vec::with_capacity(ANSWER_BYTES_MAX));
         while let Some(chunk) = response.chunk().await.map_err(unavailable)? {
             if bytes.len() + chunk.len() > ANSWER_BYTES_MAX {
-                return Err(Trouble::Unavailable(format!("{path}: the response is too large")));
+                return Err(ProviderError::Unavailable(format!(
+                    "{path}: the response is too large"
+                )));
             }
             bytes.extend_from_slice(&chunk);
         }
         if status.is_success() {
             let body = if bytes.is_empty() { b"null" } else { bytes.as_slice() };
             // Discard the decoder's error, which could reveal part of the response.
-            return serde_json::from_slice(body)
-                .map(Ok)
-                .map_err(|_| Trouble::Unavailable(format!("{path}: not a valid Vault response")));
+            return serde_json::from_slice(body).map(Ok).map_err(|_| {
+                ProviderError::Unavailable(format!("{path}: not a valid Vault response"))
+            });
         }
-        let reasons = serde_json::from_slice::<Refusals>(&bytes).map(|refusals| refusals.errors);
+        let reasons =
+            serde_json::from_slice::<ErrorResponse>(&bytes).map(|refusals| refusals.errors);
         let reasons = reasons.unwrap_or_default().join("; ");
         Ok(Err((status, format!("{path}: {status} {}", reasons.trim()).trim_end().to_owned())))
     }
@@ -413,9 +420,9 @@ struct Credentials<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     role_id: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    secret_id: Option<Wiped>,
+    secret_id: Option<ZeroizedString>,
     #[serde(skip_serializing_if = "Option::is_none")]
     role: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    jwt: Option<Wiped>,
+    jwt: Option<ZeroizedString>,
 }

@@ -1,7 +1,7 @@
 //! `mesh-node`: a mesh node that behaves like a field device and writes documents.
 
+mod emulation;
 mod enrolling;
-mod habits;
 mod input;
 mod membership;
 mod over_http;
@@ -26,9 +26,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
-use habits::Imitation;
+use emulation::EmulationOptions;
 use input::Input;
-use membership::{Certified, Joining, Member};
+use membership::{Certified, JoinOptions, Member};
 
 /// Minimum interval between write batches. Below it, the timer would cost more than the writes.
 const WRITE_INTERVAL_MIN: Duration = Duration::from_millis(5);
@@ -40,7 +40,7 @@ pub struct Arguments {
     #[arg(long)]
     name: String,
     #[command(flatten)]
-    membership: Joining,
+    membership: JoinOptions,
     /// UDP address to listen on
     #[arg(long, default_value = "127.0.0.1:0")]
     bind: SocketAddr,
@@ -49,7 +49,7 @@ pub struct Arguments {
     #[arg(long = "peer", value_name = "ID@ADDRESS")]
     peers: Vec<String>,
     #[command(flatten)]
-    imitation: Imitation,
+    imitation: EmulationOptions,
     /// Write documents from standard input instead of generated ones, and keep running after the input ends
     ///
     /// One JSON object per line: `{"key":"units:a","fields":{"speed":3}}` writes Automerge fields,
@@ -126,7 +126,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 
     let mut writer = Writer::new(&arguments, &progress);
     let (mut input, handle) = (Input::new(arguments.stdin), node.handle());
-    let mut absence = Absence::new(&arguments);
+    let mut absence = OfflineSchedule::new(&arguments);
     let mut status = interval(Duration::from_secs(arguments.status_every));
     let ended = loop {
         tokio::select! {
@@ -164,7 +164,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 /// Schedules the node's offline periods.
-struct Absence {
+struct OfflineSchedule {
     /// How long the node stays online; `None` means indefinitely.
     every: Option<Duration>,
     lasts: Duration,
@@ -172,7 +172,7 @@ struct Absence {
     next: Instant,
 }
 
-impl Absence {
+impl OfflineSchedule {
     fn new(arguments: &Arguments) -> Self {
         let every = arguments.offline_every.map(Duration::from_secs);
         let lasts = Duration::from_secs(arguments.offline_for);
@@ -374,7 +374,8 @@ mod tests {
     async fn node_alternates_between_offline_and_online() {
         let unit = Duration::from_millis(1);
         let begin = Instant::now();
-        let mut absence = Absence { every: Some(3 * unit), lasts: unit, online: true, next: begin };
+        let mut absence =
+            OfflineSchedule { every: Some(3 * unit), lasts: unit, online: true, next: begin };
         absence.due().await;
         assert!(!absence.turn());
         assert!(absence.next >= begin + unit);

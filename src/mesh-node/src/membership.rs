@@ -18,7 +18,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{ArgGroup, Args};
-use peat_gateway_cli::{Exit, Failure, chain, proof_files};
+use peat_gateway_cli::{Exit, Failure, chain, credential_files};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::private_file;
 use peat_gateway_mesh::certificate::{MeshCertificate, Tier};
@@ -31,7 +31,7 @@ use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
 use super::enrolling::{ASK_DELAY_MAX, ASK_DELAY_MIN, Membership};
-use super::over_http::OverHttp;
+use super::over_http::HttpEnrollment;
 
 /// How long a node waits to renew a due or expired certificate before it continues with the old one.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -41,7 +41,7 @@ const APPROVAL_TIMEOUT: Duration = Duration::from_secs(300);
 /// Either credentials or enrollment options.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("enrolling").conflicts_with("credentials").requires_all(["mesh", "formation", "state"])))]
-pub(super) struct Joining {
+pub(super) struct JoinOptions {
     /// File with the output of `formation credentials`, or - for standard input
     #[arg(long, value_name = "FILE", required_unless_present = "enrolling")]
     credentials: Option<PathBuf>,
@@ -59,7 +59,7 @@ pub(super) struct Joining {
     #[arg(long, value_name = "APP")]
     formation: Option<String>,
     #[command(flatten)]
-    over_http: OverHttp,
+    over_http: HttpEnrollment,
 }
 
 /// Everything that a node needs to join its mesh.
@@ -79,14 +79,14 @@ pub(super) struct Certified {
 }
 
 /// How a node reaches the gateway to enroll.
-enum Way<'a> {
+enum EnrollmentTransport<'a> {
     /// Over the mesh protocol, from this local address.
     Mesh(PeerAddress, IpAddr),
     /// Over the HTTP API, into this formation.
-    Http(&'a OverHttp, &'a str),
+    Http(&'a HttpEnrollment, &'a str),
 }
 
-impl Joining {
+impl JoinOptions {
     /// Whether the credentials or the token come from standard input.
     pub(super) fn reads_stdin(&self) -> bool {
         [&self.credentials, &self.token_file]
@@ -127,10 +127,10 @@ impl Joining {
             timestamp_ms: unix_ms(),
         };
         let way = match self.gateway()? {
-            Some(gateway) => Way::Mesh(gateway, bind),
-            None => Way::Http(&self.over_http, formation_id),
+            Some(gateway) => EnrollmentTransport::Mesh(gateway, bind),
+            None => EnrollmentTransport::Http(&self.over_http, formation_id),
         };
-        let kept = Kept { directory: state.to_owned() };
+        let kept = SavedState { directory: state.to_owned() };
         let device = kept.device_key()?;
         let (certificate, formation_secret) = membership(&kept, &device, &way, application).await?;
         Ok(Member {
@@ -145,7 +145,7 @@ impl Joining {
 
     fn token(&self) -> Result<Zeroizing<Vec<u8>>, Failure> {
         let Some(path) = &self.token_file else { return Ok(Zeroizing::default()) };
-        Ok(Zeroizing::new(proof_files::text(path)?.as_bytes().to_vec()))
+        Ok(Zeroizing::new(credential_files::text(path)?.as_bytes().to_vec()))
     }
 
     /// All gateway nodes share one endpoint ID in a mesh, and the current leader responds.
@@ -171,9 +171,9 @@ impl Joining {
 
 /// Returns the saved membership, or enrolls. A certificate is renewed by enrolling again.
 async fn membership(
-    kept: &Kept,
+    kept: &SavedState,
     device: &SigningKey,
-    way: &Way<'_>,
+    way: &EnrollmentTransport<'_>,
     application: Application,
 ) -> Result<Membership, Failure> {
     let is_ours = |certificate: &MeshCertificate| {
@@ -190,8 +190,12 @@ async fn membership(
     let is_member = old.as_ref().is_some_and(|(certificate, _)| certificate.valid_at(unix_ms()));
     let enrolling = async {
         let (certificate, secret) = match way {
-            Way::Mesh(gateway, bind) => enrol(gateway, &application, device, *bind).await?,
-            Way::Http(http, app) => http.enrol(app, &application, device, is_member).await?,
+            EnrollmentTransport::Mesh(gateway, bind) => {
+                enrol(gateway, &application, device, *bind).await?
+            }
+            EnrollmentTransport::Http(http, app) => {
+                http.enrol(app, &application, device, is_member).await?
+            }
         };
         if !is_ours(&certificate) {
             let wrong = "the gateway's certificate is for another node, key or mesh";
@@ -201,7 +205,7 @@ async fn membership(
         Ok((certificate, secret))
     };
     let waits_for_person =
-        !is_member && matches!(way, Way::Http(http, _) if http.waits_for_person());
+        !is_member && matches!(way, EnrollmentTransport::Http(http, _) if http.waits_for_person());
     let limit = if waits_for_person { APPROVAL_TIMEOUT } else { RENEWAL_TIMEOUT };
     let Some(old) = old else { return enrolling.await };
     // The mesh works without a gateway, so a node must be able to start without one too.
@@ -269,11 +273,11 @@ async fn enrol(
 }
 
 /// The state that an enrolled node persists between runs.
-struct Kept {
+struct SavedState {
     directory: PathBuf,
 }
 
-impl Kept {
+impl SavedState {
     /// Returns the device's key, generating it on the first run.
     fn device_key(&self) -> Result<SigningKey, Failure> {
         let path = self.directory.join("device.key");
@@ -335,7 +339,7 @@ fn read_credentials(path: &Path) -> Result<Credentials, Failure> {
         let name = path.display();
         Failure::new(Exit::Usage, format!("could not use the credentials in {name}: {reason}"))
     };
-    let text = proof_files::text(path)?;
+    let text = credential_files::text(path)?;
     // The decoder's message would show a byte of the secret.
     let bytes = STANDARD
         .decode(text.as_str())
@@ -394,7 +398,7 @@ mod tests {
     #[test]
     fn an_enrolled_node_keeps_its_key() {
         let root = tempfile::tempdir().unwrap();
-        let kept = Kept { directory: root.path().join("state") };
+        let kept = SavedState { directory: root.path().join("state") };
         let key = kept.device_key().unwrap();
         assert_eq!(kept.device_key().unwrap(), key);
         assert!(kept.membership().unwrap().is_none());

@@ -8,7 +8,7 @@ use ed25519_dalek::Signer as _;
 use peat_gateway_api_types::statements::vouching_statement;
 use peat_gateway_api_types::statements::{Purpose, statement};
 use peat_gateway_cli::authorities;
-use peat_gateway_cli::proof_files::{self, unusable};
+use peat_gateway_cli::credential_files::{self, unusable};
 use peat_gateway_cli::{Call, Exit, Failure, required_org};
 use peat_gateway_cli::{CallError, Client};
 use peat_gateway_cluster::pem;
@@ -32,7 +32,7 @@ const SLOW_DOWN: Duration = Duration::from_secs(5);
 /// The API's address, and the credential with which the node enrolls.
 #[derive(Args, Debug)]
 #[group(conflicts_with_all = ["enroll", "credentials"])]
-pub(super) struct OverHttp {
+pub(super) struct HttpEnrollment {
     /// Enroll through the HTTP API at these comma-separated node URLs before syncing
     #[arg(long, value_name = "URL", value_delimiter = ',', group = "enrolling", requires = "org")]
     enroll_url: Vec<String>,
@@ -59,7 +59,7 @@ pub(super) struct OverHttp {
     provider: Option<String>,
 }
 
-impl OverHttp {
+impl HttpEnrollment {
     /// Returns whether enrollment waits for a user's approval.
     pub(super) fn waits_for_person(&self) -> bool {
         self.device_code
@@ -121,11 +121,11 @@ impl OverHttp {
         statement: &str,
     ) -> Result<(), Failure> {
         if let Some(path) = &self.assertion {
-            body["assertion"] = proof_files::assertion(path)?.into();
+            body["assertion"] = credential_files::assertion(path)?.into();
         } else if let Some(path) = &self.certificate {
-            body["certificate"] = proof_files::certificates(path)?.into();
+            body["certificate"] = credential_files::certificates(path)?.into();
             let path = self.certificate_key.as_ref().unwrap_or(path);
-            let key = pem::private_key(proof_files::text(path)?.as_bytes())
+            let key = pem::private_key(credential_files::text(path)?.as_bytes())
                 .map_err(|why| unusable(path, why))?;
             let signature = prove_possession(&key, statement).map_err(|why| unusable(path, why))?;
             body["certificate_signature"] = hex::encode(signature).into();

@@ -28,12 +28,12 @@ use crate::dialect::Dialect;
 use crate::enrollment::{ENROLL_ALPN, EnrollmentRequest, EnrollmentResponse};
 use crate::formation_key::FormationKey;
 use crate::handshake::{self, HANDSHAKE_STEP_TIMEOUT, HandshakeError};
+use crate::handshake_slots::HandshakeSlots;
+pub use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 use crate::link::{Link, remote_address};
 pub use crate::link_error::{
     CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, GREETING_TIMEOUT, LinkError,
 };
-use crate::places::Places;
-pub use crate::places::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 
 /// The application protocol of sync connections.
 pub const SYNC_ALPN: &[u8] = b"cap/automerge/1";
@@ -226,7 +226,7 @@ impl MeshEndpoint {
             certified: None,
             enroll: None,
             handshakes: JoinSet::new(),
-            places: Places::default(),
+            places: HandshakeSlots::default(),
             enrollments: JoinSet::new(),
         }
     }
@@ -245,13 +245,13 @@ pub struct Acceptor {
     key: FormationKey,
     certified: Option<Arc<CertificateBundle>>,
     enroll: Option<Arc<dyn Enroll>>,
-    handshakes: JoinSet<Result<Greeted, LinkError>>,
-    places: Places,
+    handshakes: JoinSet<Result<HandshakeOutcome, LinkError>>,
+    places: HandshakeSlots,
     enrollments: JoinSet<()>,
 }
 
 /// An accepted connection, from an authenticated member or from a device that wants to enroll.
-enum Greeted {
+enum HandshakeOutcome {
     /// A peer that proved in the handshake that it knows the formation's secret.
     Member(Connection, Dialect),
     /// A device that requests enrollment.
@@ -304,11 +304,11 @@ impl Acceptor {
                         done.unwrap_or_else(|error| (error.id(), Err(LinkError::Broken(error))));
                     self.places.free(id);
                     match greeted {
-                        Ok(Greeted::Member(connection, dialect)) => {
+                        Ok(HandshakeOutcome::Member(connection, dialect)) => {
                             return Some(Ok((connection, dialect)));
                         }
-                        Ok(Greeted::Applicant(connection)) => self.admit(connection),
-                        Ok(Greeted::Failed(peer, error)) => return Some(Err((Some(peer), error))),
+                        Ok(HandshakeOutcome::Applicant(connection)) => self.admit(connection),
+                        Ok(HandshakeOutcome::Failed(peer, error)) => return Some(Err((Some(peer), error))),
                         Err(error) => return Some(Err((None, error))),
                     }
                 }
@@ -341,14 +341,14 @@ async fn greet(
     incoming: Incoming,
     key: FormationKey,
     certified: Option<Arc<CertificateBundle>>,
-) -> Result<Greeted, LinkError> {
+) -> Result<HandshakeOutcome, LinkError> {
     let timed_out = |step| LinkError::Handshake(HandshakeError::Timeout { step });
     let connection = timeout(HANDSHAKE_STEP_TIMEOUT, incoming.into_future())
         .await
         .map_err(|_| timed_out("connection"))?
         .map_err(|error| LinkError::Connection(Box::new(error)))?;
     if connection.alpn() == ENROLL_ALPN {
-        return Ok(Greeted::Applicant(connection));
+        return Ok(HandshakeOutcome::Applicant(connection));
     }
     let peer = connection.remote_id();
     if certified.is_some_and(|bundle| bundle.validate_peer(peer.as_bytes(), now_ms()).is_none()) {
@@ -374,8 +374,8 @@ async fn greet(
     };
     let greeted = greeted.await;
     Ok(match settle(connection, greeted) {
-        Ok(connection) => Greeted::Member(connection, dialect),
-        Err(error) => Greeted::Failed(peer, error),
+        Ok(connection) => HandshakeOutcome::Member(connection, dialect),
+        Err(error) => HandshakeOutcome::Failed(peer, error),
     })
 }
 

@@ -14,8 +14,8 @@
 //! certificate and revocations. Replies are built from the committed state (ADR 0003), so the next leader
 //! resumes where this one stopped.
 
-mod answer;
 mod document;
+mod document_message;
 mod formation;
 mod gaps;
 mod journal;
@@ -27,7 +27,7 @@ mod organization;
 #[cfg(test)]
 #[path = "../../../cluster/tests/it/support/ports.rs"]
 mod ports;
-mod sighting;
+mod reply;
 #[cfg(test)]
 mod tests;
 
@@ -48,9 +48,9 @@ use organization::Organization;
 use peat_gateway_leader::LeaderWork;
 
 pub use gaps::Gaps;
+pub use link::peer_errors::Troubles;
 pub use link::peers::{ConnectedPeer, Peers};
 pub use link::ports::Ports;
-pub use link::troubles::Troubles;
 pub use metrics::Metrics;
 pub use observer::Observer;
 

@@ -2,9 +2,9 @@
 
 use peat_gateway_control::Service;
 
+use super::link::peer_errors::Troubles;
 use super::link::peers::Peers;
 use super::link::ports::Ports;
-use super::link::troubles::Troubles;
 use super::metrics::Metrics;
 
 /// A gateway node's observer state. Created once per process, so it survives leader changes. Cheap to clone.

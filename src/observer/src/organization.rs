@@ -13,11 +13,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::formation::{self, Surroundings};
+use super::formation::{self, FormationContext};
 use super::journal::Journal;
 use super::journal::compaction;
 use super::journal::pipeline::{self, QUEUE_ITEMS_MAX};
-use super::journal::proposer::{Broken, Proposer};
+use super::journal::proposer::{Proposer, RestartRequired};
 use super::observer::Observer;
 
 /// Initial backoff before restarting the organization's tasks. Doubles while failures continue.
@@ -72,17 +72,17 @@ impl<J: Journal> Organization<J> {
         &self,
         formations: &mut watch::Receiver<Vec<Formation>>,
         shutdown: CancellationToken,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), RestartRequired> {
         let (jobs, queue) = mpsc::channel(QUEUE_ITEMS_MAX);
         let (compactions, due) = mpsc::channel(compaction::QUEUE_MAX);
-        let mut tasks: JoinSet<Result<(), Broken>> = JoinSet::new();
+        let mut tasks: JoinSet<Result<(), RestartRequired>> = JoinSet::new();
         tasks.spawn(pipeline::run(self.proposer.clone(), queue, shutdown.clone()));
         let compactor = compaction::run(self.proposer.clone(), due, shutdown.clone());
         tasks.spawn(async move {
             compactor.await;
             Ok(())
         });
-        let around = Surroundings {
+        let around = FormationContext {
             proposer: self.proposer.clone(),
             jobs,
             compactions,
@@ -100,7 +100,7 @@ impl<J: Journal> Organization<J> {
                 Some(ended) = tasks.join_next() => match ended {
                     Ok(Ok(())) => {}
                     Ok(Err(broken)) => break Err(broken),
-                    Err(error) => break Err(Broken(error.to_string())),
+                    Err(error) => break Err(RestartRequired(error.to_string())),
                 },
             }
         };
@@ -119,8 +119,8 @@ impl<J: Journal> Organization<J> {
         observed: &mut BTreeMap<AppId, Observed>,
         closing: &mut BTreeMap<AppId, CancellationToken>,
         wanted: Vec<Formation>,
-        around: &Surroundings<J>,
-        tasks: &mut JoinSet<Result<(), Broken>>,
+        around: &FormationContext<J>,
+        tasks: &mut JoinSet<Result<(), RestartRequired>>,
     ) {
         closing.retain(|_, ended| !ended.is_cancelled());
         observed.retain(|app, running| {
@@ -146,7 +146,7 @@ impl<J: Journal> Organization<J> {
             };
             let before = closing.remove(&formation.app_id);
             observed.insert(formation.app_id.clone(), running);
-            let around = Surroundings { shutdown: close, ..around.clone() };
+            let around = FormationContext { shutdown: close, ..around.clone() };
             tasks.spawn(async move {
                 let _ended = ended.drop_guard();
                 if let Some(before) = before {

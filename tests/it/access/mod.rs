@@ -7,10 +7,10 @@ mod tenant;
 
 use serde_json::{Value, json};
 
-use crate::support::api::{Answer, Api};
+use crate::support::api::{Api, ApiResponse};
 
 /// Sends a request such as `GET /orgs` with exactly these headers. Doesn't wait for an event stream's body.
-async fn send(url: &str, request: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+async fn send(url: &str, request: &str, headers: &[(&str, &str)], body: &str) -> ApiResponse {
     thread_local! {
         static CLIENT: reqwest::Client = reqwest::Client::builder().no_proxy().build().expect("a client");
     }
@@ -24,11 +24,11 @@ async fn send(url: &str, request: &str, headers: &[(&str, &str)], body: &str) ->
     let (status, headers) = (response.status().as_u16(), response.headers().clone());
     let is_live = headers.get("content-type").is_some_and(|kind| kind == "text/event-stream");
     let body = if is_live { String::new() } else { response.text().await.expect("a response") };
-    Answer { status, headers, body }
+    ApiResponse { status, headers, body }
 }
 
 /// Sends a request with a bearer token.
-async fn ask(url: &str, token: &str, request: &str, body: &str) -> Answer {
+async fn ask(url: &str, token: &str, request: &str, body: &str) -> ApiResponse {
     send(url, request, &[("authorization", &format!("Bearer {token}"))], body).await
 }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::tenant::{self, Ids};
 use super::{ask, send, text, token};
-use crate::support::api::Answer;
+use crate::support::api::ApiResponse;
 use crate::support::random::Random;
 use crate::support::{self, root};
 
@@ -41,7 +41,7 @@ impl Route {
     }
 
     /// Sends the request with a revision that never matches, which prevents most deletions.
-    async fn send(&self, url: &str, token: &str, ids: &Ids) -> Answer {
+    async fn send(&self, url: &str, token: &str, ids: &Ids) -> ApiResponse {
         let headers = [("authorization", &*format!("Bearer {token}")), ("if-match", "\"1\"")];
         send(url, &ids.fill(&self.request), &headers, &ids.fill(self.body)).await
     }
@@ -55,7 +55,7 @@ enum Verdict {
 }
 
 impl Verdict {
-    fn of(answer: &Answer) -> Self {
+    fn of(answer: &ApiResponse) -> Self {
         let code = answer.json()["code"].as_str().unwrap_or_default().to_owned();
         assert!(!["unauthenticated", "internal"].contains(&code.as_str()), "{answer:?}");
         match answer.status {
@@ -228,8 +228,9 @@ fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_anot
             if request.contains("other") || body.contains("other") {
                 let absent = |text: &str| text.replace("other", "absent");
                 let twin = ask(&url, token, &absent(request), &absent(&body)).await;
-                let said =
-                    |answer: &Answer| (answer.status, absent(&answer.json()["detail"].to_string()));
+                let said = |answer: &ApiResponse| {
+                    (answer.status, absent(&answer.json()["detail"].to_string()))
+                };
                 assert_eq!(
                     said(&answer),
                     said(&twin),

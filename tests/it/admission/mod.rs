@@ -1,7 +1,7 @@
 //! Devices enroll in a three-node cluster with credentials from real identity providers.
 
+mod credentials;
 mod oauth;
-mod proofs;
 mod rules;
 #[path = "../../../src/identity/tests/it/support/mod.rs"]
 mod signers;
@@ -14,8 +14,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
-use crate::support::api::{Answer, Api};
-use crate::support::cli::{self, Ended};
+use crate::support::api::{Api, ApiResponse};
+use crate::support::cli::{self, CommandOutput};
 use crate::support::cluster::{Cluster, command};
 use crate::support::device::Device;
 use crate::support::provider::Provider;
@@ -26,7 +26,7 @@ const FIELD: &str = "/orgs/acme/formations/field";
 const RULES: &str = "/orgs/acme/policy-rules";
 
 /// The organization `acme` with the controlled formations `field` and `depot` and the OpenID provider `sso`.
-struct Office {
+struct Fixture {
     cluster: Cluster,
     api: Api,
     provider: Provider,
@@ -36,23 +36,23 @@ struct Office {
 fn devices_enroll_with_provider_credentials_according_to_the_rules() {
     support::runtime().block_on(async {
         let Some(provider) = Provider::start().await else { return };
-        let mut office = Office::open(provider).await;
+        let mut office = Fixture::open(provider).await;
         rules::nobody_is_admitted_until_a_rule_says_so(&office).await;
         rules::the_first_matching_rule_decides_and_simulation_shows_why(&office).await;
         tokens::a_token_needs_the_right_audience_and_the_devices_key(&office).await;
         oauth::a_token_is_exchanged(&office).await;
         tokens::a_renewal_keeps_the_rules_validity(&office).await;
         oauth::a_person_approves_a_device_code(&office).await;
-        proofs::a_certificate_enrols_one_device_of_its_holder(&office).await;
+        credentials::a_certificate_enrols_one_device_of_its_holder(&office).await;
         if cfg!(feature = "saml") {
-            proofs::an_assertion_enrols_once_however_it_is_spelt(&office).await;
+            credentials::an_assertion_enrols_once_however_it_is_spelt(&office).await;
         }
         tokens::one_token_enrols_one_device_in_the_whole_cluster(&mut office).await;
         tokens::a_neighbour_who_guesses_does_not_lock_a_good_token_out(&office).await;
     });
 }
 
-impl Office {
+impl Fixture {
     async fn open(provider: Provider) -> Self {
         let mut cluster = Cluster::prepare(3);
         cluster.calm();
@@ -76,7 +76,7 @@ impl Office {
         path: &str,
         body: &Value,
         headers: &[(&str, &str)],
-    ) -> Answer {
+    ) -> ApiResponse {
         wait_for(path, LIMIT, || async {
             let answer = self.api.send(method.clone(), path, Some(body), headers).await?;
             if answer.status > 500 { Err(answer.body) } else { Ok(answer) }
@@ -84,7 +84,7 @@ impl Office {
         .await
     }
 
-    async fn enroll_in(&self, app: &str, device: &Device, proof: &Value) -> Answer {
+    async fn enroll_in(&self, app: &str, device: &Device, proof: &Value) -> ApiResponse {
         let body = merged(device.request(&format!("acme/{app}"), None), proof);
         self.send(
             Method::POST,
@@ -96,7 +96,7 @@ impl Office {
     }
 
     /// Enrolls a new device in `field`.
-    async fn enroll(&self, node: &str, proof: &Value) -> Answer {
+    async fn enroll(&self, node: &str, proof: &Value) -> ApiResponse {
         self.enroll_in("field", &Device::new(node), proof).await
     }
 
@@ -106,7 +106,7 @@ impl Office {
     }
 
     /// Runs `peat-gateway rule`. The arguments must not contain spaces.
-    fn rule(&self, line: &str) -> Ended {
+    fn rule(&self, line: &str) -> CommandOutput {
         let line = format!("rule {line} --org acme --url {}", self.cluster.nodes[0].url());
         cli::run(&line.split(' ').collect::<Vec<_>>())
     }
@@ -186,7 +186,7 @@ fn merged(mut object: Value, more: &Value) -> Value {
 }
 
 #[track_caller]
-fn expect(answer: Answer, status: u16, words: &str) -> Value {
+fn expect(answer: ApiResponse, status: u16, words: &str) -> Value {
     assert!(
         answer.status == status && answer.body.contains(words),
         "expected {status} with {words:?}: {answer:?}"

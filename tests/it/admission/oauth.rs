@@ -3,13 +3,18 @@
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use super::{FIELD, LIMIT, Office, expect, merged};
-use crate::support::api::Answer;
+use super::{FIELD, Fixture, LIMIT, expect, merged};
+use crate::support::api::ApiResponse;
 use crate::support::browser::{Browser, Step};
 use crate::support::device::Device;
 
 /// Posts a form with the device's proof of possession, plus an extra parameter that OAuth clients add.
-pub(super) async fn post(office: &Office, route: &str, device: &Device, fields: &Value) -> Answer {
+pub(super) async fn post(
+    office: &Fixture,
+    route: &str,
+    device: &Device,
+    fields: &Value,
+) -> ApiResponse {
     let fields = merged(device.request("acme/field", None), fields);
     let pairs = fields
         .as_object()
@@ -31,7 +36,7 @@ pub(super) fn exchange(kind: &str, token: &str) -> Value {
     })
 }
 
-pub(super) async fn a_token_is_exchanged(office: &Office) {
+pub(super) async fn a_token_is_exchanged(office: &Fixture) {
     let (device, form) =
         (Device::new("exchanged"), exchange("access_token", &office.token(&["pilot"]).await));
     for (wrong, error) in [
@@ -51,7 +56,7 @@ pub(super) async fn a_token_is_exchanged(office: &Office) {
     expect(post(office, "token", &Device::new("second"), &form).await, 400, "proof_used");
 }
 
-pub(super) async fn a_person_approves_a_device_code(office: &Office) {
+pub(super) async fn a_person_approves_a_device_code(office: &Fixture) {
     office.rule("create --claim sub=ann --provider sso --priority 300 -o json").json();
     let mut node = office.mesh_node("headless", &["--device-code"]).await;
     let mut said = BufReader::new(node.stderr.take().expect("a pipe")).lines();

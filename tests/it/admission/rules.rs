@@ -3,10 +3,10 @@
 use reqwest::Method;
 use serde_json::json;
 
-use super::{Office, RULES, expect, merged};
+use super::{Fixture, RULES, expect, merged};
 use crate::support::device::Device;
 
-pub(super) async fn nobody_is_admitted_until_a_rule_says_so(office: &Office) {
+pub(super) async fn nobody_is_admitted_until_a_rule_says_so(office: &Fixture) {
     let proof = json!({"token": office.token(&["pilot"]).await});
     expect(office.enroll("first", &proof).await, 403, "admission_denied");
     let short = json!({"claim_key": "realm_access.roles", "claim_value": "pilot", "tier": "Infrastructure", "permissions": 9});
@@ -40,7 +40,7 @@ pub(super) async fn nobody_is_admitted_until_a_rule_says_so(office: &Office) {
     office.assert_vouched("first", "oidc").await;
 }
 
-pub(super) async fn the_first_matching_rule_decides_and_simulation_shows_why(office: &Office) {
+pub(super) async fn the_first_matching_rule_decides_and_simulation_shows_why(office: &Fixture) {
     let denial = office.rule("create --claim realm_access.roles=grounded --deny -o json").json();
     office.rule("create --claim realm_access.roles=pilot --formation depot --tier edge --priority 1 -o json").json();
     office

@@ -4,11 +4,11 @@ use futures_util::future::join_all;
 use reqwest::Method;
 use serde_json::json;
 
-use super::{FIELD, LIMIT, Office, expect, merged};
+use super::{FIELD, Fixture, LIMIT, expect, merged};
 use crate::support::device::Device;
 use crate::support::{cli, wait_for};
 
-pub(super) async fn a_token_needs_the_right_audience_and_the_devices_key(office: &Office) {
+pub(super) async fn a_token_needs_the_right_audience_and_the_devices_key(office: &Fixture) {
     for wrong in [json!({"aud": "wiki"}), json!({"iss": "urn:example:other"}), json!({"exp": 1})] {
         let token = office
             .provider
@@ -48,7 +48,7 @@ pub(super) async fn a_token_needs_the_right_audience_and_the_devices_key(office:
     }
 }
 
-pub(super) async fn a_renewal_keeps_the_rules_validity(office: &Office) {
+pub(super) async fn a_renewal_keeps_the_rules_validity(office: &Fixture) {
     office.rule("create --claim realm_access.roles=guest --valid-for 25s -o json").json();
     let (device, proof) = (Device::new("guest"), json!({"token": office.token(&["guest"]).await}));
     // Certificates are backdated by a minute, so one this short is immediately due for renewal.
@@ -61,7 +61,7 @@ pub(super) async fn a_renewal_keeps_the_rules_validity(office: &Office) {
     assert_eq!((generation, end - start), (2, 60_000 + 25_000));
 }
 
-pub(super) async fn one_token_enrols_one_device_in_the_whole_cluster(office: &mut Office) {
+pub(super) async fn one_token_enrols_one_device_in_the_whole_cluster(office: &mut Fixture) {
     let proof = json!({"token": office.token(&["pilot"]).await});
     let rivals: Vec<_> = (0..12).map(|number| format!("rival-{number}")).collect();
     let answers = join_all(rivals.iter().map(|name| office.enroll(name, &proof))).await;
@@ -73,7 +73,7 @@ pub(super) async fn one_token_enrols_one_device_in_the_whole_cluster(office: &mu
     expect(office.enroll("latecomer", &proof).await, 409, "proof_used");
 }
 
-pub(super) async fn a_neighbour_who_guesses_does_not_lock_a_good_token_out(office: &Office) {
+pub(super) async fn a_neighbour_who_guesses_does_not_lock_a_good_token_out(office: &Fixture) {
     let guess = json!({"token": office.provider.token(json!({"aud": "wiki"})).await});
     wait_for("too many attempts", LIMIT, || async {
         let answer = office.enroll("guesser", &guess).await;

@@ -11,7 +11,7 @@ use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use serde_json::json;
 
-use super::{Office, column, item, play};
+use super::{Fixture, column, item, play};
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::text;
 use crate::support::{now_ms, ports};
@@ -86,7 +86,7 @@ fn documents_are_found_and_show_who_changed_each_field_and_what_was_there_before
     });
 }
 
-async fn lists(office: &Office, node: &MeshNode) {
+async fn lists(office: &Fixture, node: &MeshNode) {
     let key = "orders:15".to_owned();
     node.write(&Change::Put {
         key: key.clone(),
@@ -156,7 +156,7 @@ fn samples() -> Result<[(&'static str, AutoCommit); 3], automerge::AutomergeErro
 }
 
 /// Starts a device that has these documents stored from an earlier run.
-async fn mesh_node(office: &Office, documents: [(&str, AutoCommit); 3]) -> MeshNode {
+async fn mesh_node(office: &Fixture, documents: [(&str, AutoCommit); 3]) -> MeshNode {
     let directory = office.cluster.directory().join("device");
     std::fs::create_dir(&directory).expect("a directory");
     for (key, mut document) in documents {

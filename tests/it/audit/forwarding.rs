@@ -2,14 +2,14 @@
 
 use reqwest::StatusCode;
 
-use super::{Office, column, detail, item, play, verify};
+use super::{Fixture, column, detail, item, play, verify};
 use crate::support::cli;
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::text;
 use crate::support::webhook::Receiver;
 
 /// Renames acme, and waits until both destinations have a checkpoint that covers the change.
-async fn change_and_wait(office: &Office, siem: &Receiver, name: &str) -> String {
+async fn change_and_wait(office: &Fixture, siem: &Receiver, name: &str) -> String {
     office.any.patch("/orgs/acme", &serde_json::json!({ "display_name": name })).await;
     let changed = office.entry("action=update_organization").await["number"].as_u64();
     office

@@ -7,7 +7,7 @@ use super::{column, play};
 use crate::support::cli;
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::{create_file_and_webhook, text};
-use crate::support::field::Field;
+use crate::support::device_fleet::DeviceFleet;
 use crate::support::webhook::Receiver;
 
 #[test]
@@ -16,7 +16,8 @@ fn a_redrive_a_verification_and_a_backup_are_finished_by_the_next_leader() {
     let backups = cluster.directory().join("backups");
     cluster.set("PEAT_BACKUP_DIR", cli::text(&backups));
     play(cluster, async |mut office| {
-        let (field, receiver) = (Field::start(&office.any, 1, 0, 1).await, Receiver::start().await);
+        let (field, receiver) =
+            (DeviceFleet::start(&office.any, 1, 0, 1).await, Receiver::start().await);
         receiver.refuse(Some("orders:"));
         let sink = format!(
             "/orgs/acme/sinks/{}",

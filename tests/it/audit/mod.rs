@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::support::api::Api;
-use crate::support::cli::{self, Ended};
+use crate::support::cli::{self, CommandOutput};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
 use crate::support::deliveries::text;
 use crate::support::{self, wait_for};
@@ -21,31 +21,31 @@ use crate::support::{self, wait_for};
 const LIMIT: Duration = Duration::from_secs(90);
 
 /// A running cluster and its clients.
-struct Office {
+struct Fixture {
     cluster: Cluster,
     any: Api,
 }
 
 /// Runs a scenario on a prepared cluster.
-fn play(mut cluster: Cluster, scenario: impl AsyncFnOnce(Office)) {
+fn play(mut cluster: Cluster, scenario: impl AsyncFnOnce(Fixture)) {
     let _alone = support::alone();
     support::runtime().block_on(async {
         cluster.start_all();
         cluster.wait_ready().await;
-        Box::pin(scenario(Office { any: cluster.any(), cluster })).await;
+        Box::pin(scenario(Fixture { any: cluster.any(), cluster })).await;
     });
 }
 
-impl Office {
+impl Fixture {
     /// Runs a CLI command with a token.
-    fn run_as(&self, token: &str, line: &str) -> Ended {
+    fn run_as(&self, token: &str, line: &str) -> CommandOutput {
         let urls: Vec<_> = self.cluster.nodes.iter().map(|node| node.url()).collect();
         let line = format!("{line} --token {token} --url {}", urls.join(","));
         cli::run(&line.split_whitespace().collect::<Vec<_>>())
     }
 
     /// Runs a CLI command as the administrator.
-    fn run(&self, line: &str) -> Ended {
+    fn run(&self, line: &str) -> CommandOutput {
         self.run_as(ADMIN_TOKEN, line)
     }
 
@@ -101,7 +101,7 @@ fn detail(entry: &Value, name: &str) -> String {
 }
 
 /// Runs `audit verify` on a file with this content, without a gateway.
-fn verify(export: impl AsRef<[u8]>, options: &[&str]) -> Ended {
+fn verify(export: impl AsRef<[u8]>, options: &[&str]) -> CommandOutput {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, export).expect("the export is written");
     cli::run(&[&["audit", "verify", cli::text(file.path()), "-o", "json"], options].concat())

@@ -5,14 +5,14 @@ use serde_json::Value;
 
 use super::{column, play};
 use crate::support::cluster::Cluster;
-use crate::support::field::Field;
+use crate::support::device_fleet::DeviceFleet;
 
 const READS: u64 = 40;
 
 #[test]
 fn reads_work_without_a_quorum_and_are_counted_in_the_log_afterwards() {
     play(Cluster::prepare(3), async |mut office| {
-        let field = Field::start(&office.any, 1, 0, 1).await;
+        let field = DeviceFleet::start(&office.any, 1, 0, 1).await;
         field.put("orders:1", "packed");
         let bearer = format!("Bearer {}", office.token("document-reader").await);
         office.until("/orgs/acme/formations/field/documents", |found| found[0].is_object()).await;

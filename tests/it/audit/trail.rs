@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{Office, column, detail, item, play, verify};
+use super::{Fixture, column, detail, item, play, verify};
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::text;
 use crate::support::device::Device;
@@ -24,7 +24,7 @@ fn an_auditor_finds_who_did_what_and_why_and_nothing_of_a_former_organization() 
     });
 }
 
-async fn enroll(office: &Office, name: &str, token: Option<&str>) -> Device {
+async fn enroll(office: &Fixture, name: &str, token: Option<&str>) -> Device {
     let device = Device::new(name);
     let (path, body) = ("/orgs/acme/formations/field/enroll", device.request("acme/field", token));
     let answer = office.any.send(Method::POST, path, Some(&body), &[("authorization", "")]).await;
@@ -32,7 +32,7 @@ async fn enroll(office: &Office, name: &str, token: Option<&str>) -> Device {
     device
 }
 
-async fn admissions(office: &Office) {
+async fn admissions(office: &Fixture) {
     let (officer, operator) =
         (office.token("enrollment-officer").await, office.token("org-operator").await);
     let made =
@@ -68,7 +68,7 @@ async fn admissions(office: &Office) {
     office.run(&format!("audit device stranger {FIELD}")).failed(3);
 }
 
-async fn changes(office: &Office) {
+async fn changes(office: &Fixture) {
     let opened = office.entry("actor=ORG-operator").await;
     let shown = office.run(&format!("audit show {} --org acme", opened["number"])).stdout;
     assert!(
@@ -95,7 +95,7 @@ async fn changes(office: &Office) {
     }
 }
 
-async fn searches(office: &Office) {
+async fn searches(office: &Fixture) {
     let (body, id) = (json!({ "app_id": "field" }), [("x-request-id", "-2-3")]);
     office
         .any
@@ -138,7 +138,7 @@ async fn searches(office: &Office) {
     );
 }
 
-async fn exports(office: &Office) {
+async fn exports(office: &Fixture) {
     for chain in ["--org acme", ""] {
         let checkpoint = office.json(&format!("audit checkpoint {chain}"));
         let status = office.json(&format!("audit status {chain}"));
@@ -162,7 +162,7 @@ async fn exports(office: &Office) {
     office.entry("action=export_audit").await;
 }
 
-async fn successor(office: &Office) {
+async fn successor(office: &Fixture) {
     office.any.send(Method::DELETE, "/orgs/acme", None, &[]).await.expect("a response");
     office.json("org create acme");
     let founding = office.entry("action=create_organization").await["number"].take();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::{LIMIT, Scene, noise, play};
+use super::{Fixture, LIMIT, noise, play};
 use crate::support::deliveries::{check_sink, file_lines, text};
 use crate::support::sink_servers::{Kind, Server};
 use crate::support::wait_for;
@@ -129,7 +129,7 @@ fn every_kind_of_sink_keeps_the_contract() {
     });
 }
 
-async fn brokers_take_the_audit_log_too(scene: &Scene, server: &Server) {
+async fn brokers_take_the_audit_log_too(scene: &Fixture, server: &Server) {
     let path = "/orgs/acme/audit/forwarding";
     let mut body = json!({ "sink_type": server.kind.sink_type(server.port) });
     if server.kind == Kind::Kafka {
@@ -154,7 +154,7 @@ async fn brokers_take_the_audit_log_too(scene: &Scene, server: &Server) {
     scene.any.send(Method::DELETE, path, None, &[]).await.expect("a response");
 }
 
-async fn create_all(scene: &Scene) -> Vec<(String, Target)> {
+async fn create_all(scene: &Fixture) -> Vec<(String, Target)> {
     let mut sinks = Vec::new();
     for options in ["", "--batch-max 100"] {
         let receiver = Receiver::start().await;
@@ -171,13 +171,13 @@ async fn create_all(scene: &Scene) -> Vec<(String, Target)> {
     sinks
 }
 
-async fn all_reach(scene: &Scene, sinks: &Sinks, sequence: u64, letters: u64) {
+async fn all_reach(scene: &Fixture, sinks: &Sinks, sequence: u64, letters: u64) {
     for (sink, _) in sinks {
         scene.reaches(sink, sequence, letters).await;
     }
 }
 
-async fn poison_holds_up_its_document_only(scene: &Scene, sinks: &Sinks) {
+async fn poison_holds_up_its_document_only(scene: &Fixture, sinks: &Sinks) {
     let reasons: Vec<_> = sinks.iter().map(|(_, target)| target.become_strict()).collect();
     scene.field.put("sensors:7", format!("poison {}", noise(POISON_BYTES)));
     scene.write(DOCUMENTS, 2);
@@ -189,7 +189,7 @@ async fn poison_holds_up_its_document_only(scene: &Scene, sinks: &Sinks) {
     }
 }
 
-async fn an_outage_of_a_minute_is_shown_and_waited_for(scene: &Scene, sinks: &mut Sinks) {
+async fn an_outage_of_a_minute_is_shown_and_waited_for(scene: &Fixture, sinks: &mut Sinks) {
     sinks.iter_mut().for_each(|(_, target)| target.go_down());
     scene.write(DOCUMENTS, 3);
     for (sink, _) in &*sinks {

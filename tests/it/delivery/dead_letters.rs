@@ -9,7 +9,7 @@ use crate::membership::run_page_in;
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::{check_sink, create_file_and_webhook, text};
-use crate::support::field::Field;
+use crate::support::device_fleet::DeviceFleet;
 use crate::support::webhook::Receiver;
 use crate::support::{self, cli, wait_for};
 
@@ -34,7 +34,7 @@ fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
         receiver.refuse(Some("sensors:unit-0-7\""));
         let cluster = Cluster::start(3).await;
         let any = cluster.any();
-        let mut field = Field::start(&any, 1, CHANGES, DOCUMENTS).await;
+        let mut field = DeviceFleet::start(&any, 1, CHANGES, DOCUMENTS).await;
         any.patch("/orgs/acme", &json!({ "quotas": { "max_journal_bytes": JOURNAL_BYTES } })).await;
         any.patch("/cluster/settings", &json!({ "journal_retention_ms": 0 })).await;
         let sinks = create_file_and_webhook(&any, &receiver).await;
@@ -101,7 +101,7 @@ fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
         receiver.refuse(Some("sensors:unit-0-"));
         let cluster = Cluster::start(1).await;
         let any = cluster.any();
-        let mut field = Field::start(&any, 1, 6, 3).await;
+        let mut field = DeviceFleet::start(&any, 1, 6, 3).await;
         let sinks = create_file_and_webhook(&any, &receiver).await;
         let webhook = &sinks["webhook"];
         field.begin_writing();

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::text;
-use crate::support::field::Field;
+use crate::support::device_fleet::DeviceFleet;
 use crate::support::webhook::Receiver;
 use crate::support::{self, cli, wait_for};
 
@@ -24,35 +24,35 @@ const LIMIT: Duration = Duration::from_secs(120);
 const SIGNING_SECRET: &str = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz";
 
 /// A cluster with the organization acme and one device.
-struct Scene {
+struct Fixture {
     cluster: Cluster,
     any: Api,
-    field: Field,
+    field: DeviceFleet,
 }
 
 /// Runs a scenario with the given number of gateway nodes.
-fn play(nodes: usize, scenario: impl AsyncFnOnce(Scene)) {
+fn play(nodes: usize, scenario: impl AsyncFnOnce(Fixture)) {
     play_paced(nodes, Pacing::Stock, scenario);
 }
 
 /// Runs a scenario that writes more than 100 documents per second. A stock device would drop the excess and
 /// resend it 5 to 30 s later, and that delay is irrelevant to sinks.
-fn play_in_bursts(nodes: usize, scenario: impl AsyncFnOnce(Scene)) {
+fn play_in_bursts(nodes: usize, scenario: impl AsyncFnOnce(Fixture)) {
     play_paced(nodes, Pacing::Unlimited, scenario);
 }
 
-fn play_paced(nodes: usize, pacing: Pacing, scenario: impl AsyncFnOnce(Scene)) {
+fn play_paced(nodes: usize, pacing: Pacing, scenario: impl AsyncFnOnce(Fixture)) {
     let _alone = support::alone();
     support::runtime().block_on(async {
         let cluster = Cluster::start(nodes).await;
         let any = cluster.any();
-        let field = Field::start_paced(&any, pacing).await;
+        let field = DeviceFleet::start_paced(&any, pacing).await;
         any.patch("/orgs/acme", &json!({ "quotas": { "max_cdc_sinks": 20 } })).await;
-        Box::pin(scenario(Scene { cluster, any, field })).await;
+        Box::pin(scenario(Fixture { cluster, any, field })).await;
     });
 }
 
-impl Scene {
+impl Fixture {
     /// Creates a sink and returns its id.
     async fn create(&self, sink: Value) -> String {
         text(&self.any.create("/orgs/acme/sinks", &sink).await, "sink_id")
@@ -83,7 +83,7 @@ impl Scene {
     }
 
     /// Runs `peat-gateway sink …`.
-    fn sink(&self, line: &str) -> cli::Ended {
+    fn sink(&self, line: &str) -> cli::CommandOutput {
         let line = format!("sink {line} --org acme -o json --url {}", self.cluster.nodes[0].url());
         cli::run(&line.split_whitespace().collect::<Vec<_>>())
     }

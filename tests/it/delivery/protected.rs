@@ -8,8 +8,8 @@ use rustls::server::WebPkiClientVerifier;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{SIGNING_SECRET, Scene, play};
-use crate::support::certificates::Authority;
+use super::{Fixture, SIGNING_SECRET, play};
+use crate::support::certificates::TestCa;
 use crate::support::deliveries::text;
 use crate::support::ports;
 use crate::support::sink_servers::{Kind, Server};
@@ -19,7 +19,7 @@ const PASSWORD: &str = "c4nary-right";
 const WRONG_PASSWORD: &str = "c4nary-wrong";
 
 /// Starts a protected server, and returns the server with the options for its sinks.
-async fn start(kind: Kind, authority: &Authority) -> Option<(Server, Vec<String>)> {
+async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> {
     let (server, own) = (Server::prepare(kind), authority.sign(2100));
     let (port, controller, internal) = (server.port, server.second_port, ports::free());
     server.write("ca.pem", &authority.pem);
@@ -76,7 +76,7 @@ async fn start(kind: Kind, authority: &Authority) -> Option<(Server, Vec<String>
 }
 
 /// Puts a mutual TLS proxy in front of a receiver, and returns its URL.
-async fn behind_tls(receiver: &Receiver, authority: &Authority) -> String {
+async fn behind_tls(receiver: &Receiver, authority: &TestCa) -> String {
     let (own, mut roots) = (authority.sign(2100), rustls::RootCertStore::empty());
     roots.add_parsable_certificates(pem::certificates(authority.pem.as_bytes()).expect("PEM"));
     let (chain, key) = (
@@ -106,8 +106,8 @@ async fn behind_tls(receiver: &Receiver, authority: &Authority) -> String {
 /// Delivers with the right credentials, and fails with each wrong variant; returns all of the
 /// gateway's output.
 async fn try_out(
-    scene: &Scene,
-    authority: &Authority,
+    scene: &Fixture,
+    authority: &TestCa,
     sink: &str,
     [right, wrong]: [String; 2],
 ) -> String {
@@ -135,7 +135,7 @@ async fn try_out(
     let tested = format!("{identity} --test");
     let refusals = [
         create(&wrong, &authority.pem, &tested).failed(1),
-        create(&right, &Authority::new("another").pem, &tested).failed(1),
+        create(&right, &TestCa::new("another").pem, &tested).failed(1),
         create(&right, &authority.pem, "--test").failed(1),
     ];
     println!("{sink}:\n{}", refusals.concat());
@@ -153,7 +153,7 @@ async fn try_out(
 #[test]
 fn every_kind_of_sink_verifies_its_server_signs_in_and_never_shows_its_credentials() {
     play(1, async |scene| {
-        let (authority, receiver) = (Authority::new("sinks"), Receiver::start().await);
+        let (authority, receiver) = (TestCa::new("sinks"), Receiver::start().await);
         scene.write(1, 1);
         receiver.trust(SIGNING_SECRET);
         let webhook = format!("--webhook {}", behind_tls(&receiver, &authority).await);

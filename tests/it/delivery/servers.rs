@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{noise, play, play_in_bursts};
-use crate::support::cutter::Cutter;
 use crate::support::deliveries::text;
+use crate::support::response_dropper::ResponseDropper;
 use crate::support::sink_servers::{Kind, Server};
 use crate::support::{ports, root};
 
@@ -49,7 +49,7 @@ fn redis_entries_use_their_sequence_as_id_and_foreign_entries_cause_no_event_los
             return;
         };
         let port = ports::free();
-        let cutter = Cutter::start(port, redis.port, b"EVAL").await;
+        let cutter = ResponseDropper::start(port, redis.port, b"EVAL").await;
         let sink = scene.create(json!({ "sink_type": Kind::Redis.sink_type(port) })).await;
         scene.write(3, 1);
         scene.reaches(&sink, 3, 0).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{LIMIT, finish, leader_of, other, own, scenario, start};
-use crate::support::api::{Api, Written};
+use crate::support::api::{Api, WriteOutcome};
 use crate::support::cluster::Cluster;
 use crate::support::random::Random;
 use crate::support::registers::Registers;
@@ -91,7 +91,7 @@ async fn fill(api: &Api, entries: u64) {
             while goal.load(Ordering::Relaxed) > 0 {
                 let left = goal.load(Ordering::Relaxed);
                 let body = json!({ "display_name": left.to_string() });
-                if api.patch_once(&path, &body).await == Written::Done {
+                if api.patch_once(&path, &body).await == WriteOutcome::Done {
                     goal.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
                         left.checked_sub(1)
                     })

@@ -3,11 +3,11 @@
 //! Every scenario runs clients against all nodes throughout. At the end it checks that their history is
 //! linearizable, that all nodes have the same state, and that writes still succeed (INV-1, INV-2, INV-10).
 
-mod cuts;
-mod first_start;
+mod bootstrap;
 mod full_disk;
 mod growth;
 mod install;
+mod partitions;
 mod restarts;
 mod zombie;
 
@@ -38,7 +38,7 @@ async fn start(network: &Network, change: impl FnOnce(&mut Cluster)) -> Cluster 
 
 /// A node's own view of its role, term and progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Own {
+struct NodeStatus {
     role: String,
     term: u64,
     applied: u64,
@@ -47,13 +47,13 @@ struct Own {
 }
 
 /// Returns a node's own status. Nodes are numbered from 1.
-async fn own(cluster: &Cluster, node: usize) -> Result<Own, String> {
+async fn own(cluster: &Cluster, node: usize) -> Result<NodeStatus, String> {
     let url = cluster.nodes[node - 1].url();
     let seen = cluster.api(node - 1).get_json("/cluster").await?;
     let nodes = seen["nodes"].as_array().ok_or("no nodes")?;
     let row = nodes.iter().find(|row| row["address"] == url).ok_or("it isn't a member")?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    Ok(Own {
+    Ok(NodeStatus {
         role: text(&row["role"]),
         term: row["term"].as_u64().ok_or("no term")?,
         applied: row["applied_index"].as_u64().ok_or("no index")?,

@@ -14,7 +14,7 @@ use crate::support::cluster::Cluster;
 use crate::support::deliveries::{
     CursorWatch, check_journal, check_sink, create_file_and_webhook, lines, sink_files, text,
 };
-use crate::support::field::Field;
+use crate::support::device_fleet::DeviceFleet;
 use crate::support::net::Network;
 use crate::support::random::Random;
 use crate::support::registers::Registers;
@@ -31,7 +31,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(120);
 
 /// The fault injected into the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum LeaderFault {
     /// The process is suspended until it is thawed.
     Frozen,
     /// The leader runs and reaches the sinks, but is cut off from the other nodes.
@@ -43,7 +43,7 @@ fn a_leader_frozen_with_a_batch_in_flight_moves_no_cursor_when_it_thaws() {
     let test = "a_leader_frozen_with_a_batch_in_flight_moves_no_cursor_when_it_thaws";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let mut random = Random::announced(test);
-        replaced(&network, Fate::Frozen, &mut random).await;
+        replaced(&network, LeaderFault::Frozen, &mut random).await;
     });
 }
 
@@ -52,15 +52,16 @@ fn a_leader_cut_off_from_its_peers_but_not_from_its_sinks_moves_no_cursor() {
     let test = "a_leader_cut_off_from_its_peers_but_not_from_its_sinks_moves_no_cursor";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let mut random = Random::announced(test);
-        replaced(&network, Fate::CutOff, &mut random).await;
+        replaced(&network, LeaderFault::CutOff, &mut random).await;
     });
 }
 
-async fn replaced(network: &Network, fate: Fate, random: &mut Random) {
+async fn replaced(network: &Network, fate: LeaderFault, random: &mut Random) {
     let cluster = start(network, |_| {}).await;
     let any = cluster.any();
     let receiver = Receiver::start_at(&Network::client()).await;
-    let mut field = Field::start_at(&any, &Network::client(), 2, CHANGES / 2, DOCUMENTS / 2).await;
+    let mut field =
+        DeviceFleet::start_at(&any, &Network::client(), 2, CHANGES / 2, DOCUMENTS / 2).await;
     let sinks = create_file_and_webhook(&any, &receiver).await;
     let registers = Registers::start(&cluster, random).await;
     let watch = CursorWatch::start(any.clone(), sinks.values().cloned().collect());
@@ -76,8 +77,8 @@ async fn replaced(network: &Network, fate: Fate, random: &mut Random) {
     let others: Vec<_> = (1..=3).filter(|node| *node != old).collect();
     println!("node {old} leads in term {old_term}; it is {fate:?}");
     match fate {
-        Fate::Frozen => cluster.nodes[old - 1].freeze(),
-        Fate::CutOff => network.isolate(old),
+        LeaderFault::Frozen => cluster.nodes[old - 1].freeze(),
+        LeaderFault::CutOff => network.isolate(old),
     }
     let files_then = contents(&cluster);
     let api = Api::new(others.iter().map(|node| cluster.nodes[node - 1].url()).collect());
@@ -93,8 +94,8 @@ async fn replaced(network: &Network, fate: Fate, random: &mut Random) {
     })
     .await;
     match fate {
-        Fate::Frozen => cluster.nodes[old - 1].thaw(),
-        Fate::CutOff => network.heal(),
+        LeaderFault::Frozen => cluster.nodes[old - 1].thaw(),
+        LeaderFault::CutOff => network.heal(),
     }
 
     let truth = field.finish_writing().await;

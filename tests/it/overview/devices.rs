@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::{Scene, column};
+use super::{Fixture, column};
 use crate::support::deliveries::text;
 use crate::support::device::Device;
 
 /// Reads all pages of a list as the platform administrator.
-async fn pages(scene: &Scene, first: &str) -> Value {
+async fn pages(scene: &Fixture, first: &str) -> Value {
     let (mut rows, mut next) = (Vec::new(), Some(first.to_owned()));
     while let Some(path) = next {
         let answer = scene.any.get(&path).await.expect("a response");
@@ -18,7 +18,7 @@ async fn pages(scene: &Scene, first: &str) -> Value {
     rows.into()
 }
 
-pub(super) async fn the_inbox_spans_formations(scene: &Scene) {
+pub(super) async fn the_inbox_spans_formations(scene: &Fixture) {
     let mut decisions = Vec::new();
     for (org, name) in
         [("acme", "drone-70"), ("acme", "drone-7"), ("acme", "stray"), ("rival", "drone-9")]
@@ -79,7 +79,7 @@ pub(super) async fn the_inbox_spans_formations(scene: &Scene) {
     scene.any.create("/enrollments/decisions", &json!({ "decisions": [decisions[3]] })).await;
 }
 
-pub(super) async fn certificates_are_listed_and_found(scene: &Scene) {
+pub(super) async fn certificates_are_listed_and_found(scene: &Fixture) {
     for filter in ["name=dro", "expiring_within_ms=3000000000"] {
         let all = pages(scene, &format!("/certificates?{filter}&limit=1")).await;
         assert_eq!(column(&all, "/node_id"), ["drone-7", "drone-70", "drone-9"]);
@@ -113,7 +113,7 @@ pub(super) async fn certificates_are_listed_and_found(scene: &Scene) {
     assert_eq!(column(&scene.get("/search?q=bulk").await, "/kind"), ["document"; 20]);
 }
 
-pub(super) async fn a_peer_shows_its_link_and_certificate(scene: &Scene) {
+pub(super) async fn a_peer_shows_its_link_and_certificate(scene: &Fixture) {
     let field = "/orgs/acme/formations/field";
     let peers = format!("{field}/peers");
     let peer = &scene.until(&peers, |peers| peers[0]["connected"] == true).await[0];

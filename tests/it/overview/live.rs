@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::stream::Stream;
-use super::{LIMIT, Scene, column};
+use super::{Fixture, LIMIT, column};
 use crate::support::cluster::{ADMIN_TOKEN, command};
 use crate::support::deliveries::text;
 
-pub(super) async fn changes_reach_those_who_may_read_them(scene: &Scene) {
+pub(super) async fn changes_reach_those_who_may_read_them(scene: &Fixture) {
     let officer = text(&scene.token("enrollment-officer", Some("depot")).await, "secret");
     scene.cluster.wait_equal().await;
     let node = &scene.cluster.nodes[(scene.cluster.leader().await + 1) % 3];
@@ -49,7 +49,7 @@ pub(super) async fn changes_reach_those_who_may_read_them(scene: &Scene) {
     scene.ask("GET /watch?topics=gossip", None, 400).await;
 }
 
-pub(super) async fn a_stream_resumes_and_ends_with_its_token(scene: &Scene) {
+pub(super) async fn a_stream_resumes_and_ends_with_its_token(scene: &Fixture) {
     let node = &scene.cluster.nodes[0];
     let token = scene.token("org-viewer", None).await;
     let viewer = Stream::open(node, &text(&token, "secret"), None).await;
@@ -75,7 +75,7 @@ pub(super) async fn a_stream_resumes_and_ends_with_its_token(scene: &Scene) {
     viewer.ends().await;
 }
 
-pub(super) async fn the_flow_has_a_history(scene: &Scene) {
+pub(super) async fn the_flow_has_a_history(scene: &Fixture) {
     let heads = |flow: &Value| column(&flow[0]["points"], "/head");
     scene.until("/flow", |flow| heads(flow).ends_with(&[json!(1), json!(1)])).await;
     scene.field.put("orders:77/81", 2);

@@ -12,19 +12,19 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::support::api::{Answer, Api};
+use crate::support::api::{Api, ApiResponse};
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::text;
-use crate::support::field::Field;
+use crate::support::device_fleet::DeviceFleet;
 use crate::support::{self, cli, wait_for};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Three nodes. Both acme and rival have a strict formation `depot` and a sink `orders`; acme also has a device.
-struct Scene {
+struct Fixture {
     cluster: Cluster,
     any: Api,
-    field: Field,
+    field: DeviceFleet,
     /// The path of acme's sink.
     sink: String,
     /// The API token of acme's administrator.
@@ -35,7 +35,7 @@ struct Scene {
 fn tenants_watch_list_and_search_only_their_own_data_on_any_node_even_without_a_quorum() {
     let _alone = support::alone();
     support::runtime().block_on(Box::pin(async {
-        let mut scene = Scene::start().await;
+        let mut scene = Fixture::start().await;
         live::changes_reach_those_who_may_read_them(&scene).await;
         live::a_stream_resumes_and_ends_with_its_token(&scene).await;
         live::the_flow_has_a_history(&scene).await;
@@ -51,7 +51,7 @@ fn tenants_watch_list_and_search_only_their_own_data_on_any_node_even_without_a_
     }));
 }
 
-impl Scene {
+impl Fixture {
     async fn start() -> Self {
         let mut cluster = Cluster::prepare(3);
         cluster.calm();
@@ -60,7 +60,7 @@ impl Scene {
         cluster.start_all();
         cluster.wait_ready().await;
         let any = cluster.any();
-        let field = Field::start(&any, 1, 0, 1).await;
+        let field = DeviceFleet::start(&any, 1, 0, 1).await;
         any.create("/orgs", &json!({ "org_id": "rival", "display_name": "Other people" })).await;
         let mut sink = String::new();
         for org in ["rival", "acme"] {
@@ -82,7 +82,7 @@ impl Scene {
     }
 
     /// Sends `METHOD /path` with a token. The line is also the idempotency key of a POST.
-    async fn ask_as(&self, token: &str, line: &str, body: Option<&Value>) -> Answer {
+    async fn ask_as(&self, token: &str, line: &str, body: Option<&Value>) -> ApiResponse {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let bearer = format!("Bearer {token}");
         let mut headers = vec![("authorization", bearer.as_str())];
@@ -114,7 +114,7 @@ impl Scene {
     }
 
     /// Runs a command as the platform administrator.
-    fn run(&self, line: &str) -> cli::Ended {
+    fn run(&self, line: &str) -> cli::CommandOutput {
         let line = format!("{line} -o json --url {}", self.cluster.nodes[0].url());
         cli::run(&line.split_whitespace().collect::<Vec<_>>())
     }

@@ -5,12 +5,12 @@ use std::fs;
 use serde_json::Value;
 
 use super::stream::Stream;
-use super::{Scene, column};
+use super::{Fixture, column};
 use crate::support::cluster::ADMIN_TOKEN;
 use crate::support::deliveries::text;
 use crate::support::now_ms;
 
-pub(super) async fn any_node_shows_and_orders_the_backups_of_all(scene: &Scene) {
+pub(super) async fn any_node_shows_and_orders_the_backups_of_all(scene: &Fixture) {
     for line in ["GET /cluster/vitals", "GET /cluster/backups", "POST /cluster/backups"] {
         scene.ask(line, None, 403).await;
     }
@@ -39,7 +39,7 @@ pub(super) async fn any_node_shows_and_orders_the_backups_of_all(scene: &Scene) 
     assert!(scene.any.read("/cluster/audit").await.to_string().contains("POST /cluster/backups"));
 }
 
-pub(super) async fn the_last_node_still_answers(scene: &mut Scene) {
+pub(super) async fn the_last_node_still_answers(scene: &mut Fixture) {
     let verdicts = |cluster: &Value| {
         let mut verdicts = column(&cluster["nodes"], "/stop/verdict");
         verdicts.sort_by_key(Value::to_string);

@@ -3,10 +3,10 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{Scene, column, page};
+use super::{Fixture, column, page};
 use crate::support::deliveries::text;
 
-pub(super) async fn sinks_have_names_and_authors(scene: &Scene) {
+pub(super) async fn sinks_have_names_and_authors(scene: &Fixture) {
     for path in ["/orgs/acme", "/orgs/acme/formations/depot", &scene.sink] {
         assert_eq!(scene.get(path).await["changed_by"], "admin");
         let changed = scene.ask(&format!("PATCH {path}"), Some(&json!({})), 200).await;
@@ -28,7 +28,7 @@ pub(super) async fn sinks_have_names_and_authors(scene: &Scene) {
     }
 }
 
-pub(super) async fn usage_and_dry_runs_count(scene: &Scene) {
+pub(super) async fn usage_and_dry_runs_count(scene: &Fixture) {
     let removal = scene.run("org delete acme --dry-run").json();
     for (what, count) in [
         ("formations", 2),
@@ -57,7 +57,7 @@ pub(super) async fn usage_and_dry_runs_count(scene: &Scene) {
     scene.ask("GET /orgs/rival/usage", None, 404).await;
 }
 
-pub(super) async fn answers_are_tagged_and_compressed(scene: &Scene) {
+pub(super) async fn answers_are_tagged_and_compressed(scene: &Fixture) {
     let get = async |path, tag: &str| {
         scene
             .any
@@ -92,7 +92,7 @@ pub(super) async fn answers_are_tagged_and_compressed(scene: &Scene) {
     assert_eq!(unpacked, scene.get(path).await);
 }
 
-pub(super) async fn the_document_names_headers(scene: &Scene) {
+pub(super) async fn the_document_names_headers(scene: &Fixture) {
     let document = scene.any.read("/openapi.json").await;
     let orgs = &document["paths"]["/orgs"];
     for (method, status, header) in [

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::canary::{self, Canary};
-use super::watched::{DEVICE_LOG, LIMIT, LOG, SAVED, Watched};
+use super::watched::{DEVICE_LOG, LIMIT, LOG, RecordedCluster, SAVED};
 use crate::support::cli::text;
 use crate::support::cluster::{NodeProcess, command};
 use crate::support::device::Device;
@@ -27,7 +27,7 @@ const FORMATION: &str = "--org acme --formation field";
 /// The log message for a delivery to [`repeating_endpoint`].
 const REFUSED_DELIVERY: &str = "the endpoint returned 400";
 
-impl Watched {
+impl RecordedCluster {
     /// Exercises the HTTP API: imports an existing mesh, gives sinks credentials, and admits, renews, denies and
     /// ejects devices.
     pub async fn manage(&mut self) {

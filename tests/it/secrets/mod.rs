@@ -16,7 +16,7 @@ mod tap;
 mod watched;
 
 use crate::support;
-use watched::Watched;
+use watched::RecordedCluster;
 
 /// With fewer bytes than this, the tap can't have captured the nodes' traffic.
 const TRAFFIC_BYTES_MIN: usize = 10_000;
@@ -25,7 +25,7 @@ const TRAFFIC_BYTES_MIN: usize = 10_000;
 fn no_secret_is_found_on_disk_in_logs_in_responses_or_between_nodes() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut watched = Watched::prepare().await;
+        let mut watched = RecordedCluster::prepare().await;
         // At first there is no TLS between the nodes, so the tap can read their traffic.
         watched.start().await;
         watched.manage().await;
@@ -46,7 +46,7 @@ fn no_secret_is_found_on_disk_in_logs_in_responses_or_between_nodes() {
 fn without_encryption_the_same_scan_finds_every_stored_secret_in_every_location() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut watched = Watched::prepare().await;
+        let mut watched = RecordedCluster::prepare().await;
         watched.cluster.nodes.iter_mut().for_each(|node| node.unset("PEAT_KEK"));
         watched.cluster.set("PEAT_KEY_PROVIDER", "plaintext");
         watched.start().await;

@@ -4,12 +4,12 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::canary::Canary;
-use super::watched::Watched;
+use super::watched::RecordedCluster;
 use crate::support::browser::Browser;
 use crate::support::ports;
 use crate::support::provider::{CLIENT_SECRET, Provider};
 
-impl Watched {
+impl RecordedCluster {
     /// Adds a provider to the platform and to the organization, and signs a user in by browser and by access token.
     pub async fn sign_in_through_provider(&mut self) {
         let provider = Provider::start().await;

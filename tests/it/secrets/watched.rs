@@ -10,7 +10,7 @@ use super::canary::{self, Canary, NEW_KEK};
 use super::search::{Found, Search};
 use super::tap::Tap;
 use crate::support::certificates::{CA, CERT, KEY};
-use crate::support::cli::{self, Ended, text};
+use crate::support::cli::{self, CommandOutput, text};
 use crate::support::cluster::{Cluster, KEK, NodeProcess};
 use crate::support::wait_for;
 
@@ -29,7 +29,7 @@ const TLS: [(&str, &str); 3] =
 const UNAVAILABLE: i32 = 6;
 
 /// The cluster with its recorded output and traffic.
-pub struct Watched {
+pub struct RecordedCluster {
     /// The three gateway nodes being recorded.
     pub cluster: Cluster,
     /// The secrets that are in use.
@@ -43,7 +43,7 @@ pub struct Watched {
     tap: Tap,
 }
 
-impl Watched {
+impl RecordedCluster {
     /// Prepares nodes that save scheduled snapshots and don't use peer TLS.
     pub async fn prepare() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
@@ -88,7 +88,7 @@ impl Watched {
     }
 
     /// Runs a client command once, and records the output under the command's first two words.
-    pub fn run(&mut self, line: &str) -> Ended {
+    pub fn run(&mut self, line: &str) -> CommandOutput {
         let urls: Vec<_> = self.cluster.nodes.iter().map(NodeProcess::url).collect();
         let urls = urls.join(",");
         let mut arguments: Vec<_> = line.split_whitespace().collect();

@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::{LIMIT, Site, assert_says};
+use super::{Fixture, LIMIT, assert_says};
 use crate::support::browser::{Browser, Step};
 use crate::support::wait_for;
 
 #[test]
 fn users_sign_in_through_any_node_and_continue_when_it_dies() {
-    Site::run(3, async |site| {
+    Fixture::run(3, async |site| {
         site.every_node_knows_the_person().await;
         site.an_answer_serves_once_and_only_the_browser_that_asked().await;
         site.a_provider_that_lies_signs_nobody_in().await;
@@ -17,7 +17,7 @@ fn users_sign_in_through_any_node_and_continue_when_it_dies() {
     });
 }
 
-impl Site {
+impl Fixture {
     async fn every_node_knows_the_person(&self) {
         let ann = self.sign_in("sso", "ann").await;
         self.faults(json!({"down": true})).await;

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{LIMIT, assert_says};
 use crate::support::browser::{Browser, Step};
-use crate::support::certificates::{Authority, CA, CERT, KEY, Signed};
+use crate::support::certificates::{CA, CERT, KEY, Signed, TestCa};
 use crate::support::cli::text;
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
 use crate::support::device::Device;
@@ -29,7 +29,7 @@ fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
             Browser::with(client().identity(card))
         };
 
-        let cards = Authority::new("cards");
+        let cards = TestCa::new("cards");
         let body = json!({
             "idp_id": "cards", "kind": "certificate", "authorities_pem": cards.pem,
             "name_from": "email", "revocation": "off",
@@ -44,7 +44,7 @@ fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
         let [login, session] =
             ["/login/cards", ""].map(|path| Step::get(&format!("{url}/session{path}")));
         assert_says(&Browser::with(client()).send(&login).await, 401, "no client certificate");
-        let stranger = Authority::new("cards").sign_card("ann@example.com");
+        let stranger = TestCa::new("cards").sign_card("ann@example.com");
         assert_says(&holding(stranger).send(&login).await, 401, "");
         let mut ann = holding(cards.sign_card("ann@example.com"));
         // A browser presents its certificate on requests from any site, so the certificate alone must grant nothing.

@@ -6,9 +6,9 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use super::{Site, assert_says};
+use super::{Fixture, assert_says};
 use crate::support::browser::Browser;
-use crate::support::cli::{Ended, finish, text};
+use crate::support::cli::{CommandOutput, finish, text};
 use crate::support::cluster::{Cluster, command};
 use crate::support::provider::CLIENT_SECRET;
 
@@ -25,7 +25,7 @@ pub(super) async fn login(
     cluster: &Cluster,
     options: &str,
     person: impl AsyncFnOnce(&str),
-) -> Ended {
+) -> CommandOutput {
     let mut command = tokio::process::Command::from(typed(cluster, &format!("login {options}")));
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut process = command.spawn().expect("the command starts");
@@ -38,7 +38,7 @@ pub(super) async fn login(
 
 #[test]
 fn commands_use_the_session_of_login_until_logout() {
-    Site::run(1, async |site| {
+    Fixture::run(1, async |site| {
         let cluster = &site.cluster;
         let run = |line: &str| finish(typed(cluster, line));
         run("idp list").failed(5);

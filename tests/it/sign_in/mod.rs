@@ -13,7 +13,7 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::support::api::Answer;
+use crate::support::api::ApiResponse;
 use crate::support::browser::{Browser, Step};
 use crate::support::cluster::Cluster;
 use crate::support::provider::{CLIENT_SECRET, Provider};
@@ -23,12 +23,12 @@ use crate::support::{self, wait_for};
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A cluster with the organizations `acme` and `globex`, and a provider in its configuration.
-struct Site {
+struct Fixture {
     cluster: Cluster,
     provider: Provider,
 }
 
-impl Site {
+impl Fixture {
     /// Runs a scenario on a fresh site.
     fn run(nodes: usize, story: impl AsyncFnOnce(&mut Self)) {
         let _alone = support::alone();
@@ -74,12 +74,12 @@ impl Site {
     }
 
     /// Sends a request as the administrator.
-    async fn send(&self, method: Method, path: &str, body: Value) -> Answer {
+    async fn send(&self, method: Method, path: &str, body: Value) -> ApiResponse {
         self.cluster.api(0).send(method, path, Some(&body), &[]).await.expect("a response")
     }
 
     /// Reads a path with a provider's token.
-    async fn get_with(&self, token: &str, path: &str, provider: Option<&str>) -> Answer {
+    async fn get_with(&self, token: &str, path: &str, provider: Option<&str>) -> ApiResponse {
         let bearer = format!("Bearer {token}");
         let mut headers = vec![("authorization", bearer.as_str())];
         headers.extend(provider.map(|provider| ("x-peat-provider", provider)));
@@ -87,7 +87,7 @@ impl Site {
     }
 
     /// Tries to sign a user in, and returns the browser and the gateway's last response.
-    async fn try_sign_in(&self, provider: &str, name: &str) -> (Browser, Answer) {
+    async fn try_sign_in(&self, provider: &str, name: &str) -> (Browser, ApiResponse) {
         let mut browser = Browser::new();
         let url = self.url(0, &format!("/session/login/{provider}"));
         let answer = browser.visit(&url, &[("login", name)]).await;
@@ -100,7 +100,7 @@ impl Site {
         browser
     }
 
-    async fn open(&self, browser: &Browser, node: usize, path: &str) -> Answer {
+    async fn open(&self, browser: &Browser, node: usize, path: &str) -> ApiResponse {
         browser.clone().send(&Step::get(&self.url(node, path))).await
     }
 
@@ -110,7 +110,7 @@ impl Site {
 }
 
 #[track_caller]
-fn assert_says(answer: &Answer, status: u16, words: &str) {
+fn assert_says(answer: &ApiResponse, status: u16, words: &str) {
     assert!(
         answer.status == status && answer.body.contains(words),
         "expected {status} with {words:?}: {answer:?}"

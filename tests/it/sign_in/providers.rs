@@ -3,8 +3,8 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{Site, assert_says};
-use crate::support::api::Answer;
+use super::{Fixture, assert_says};
+use crate::support::api::ApiResponse;
 use crate::support::browser::Browser;
 use crate::support::provider::CLIENT_SECRET;
 
@@ -13,7 +13,7 @@ const CORP: &str = "/orgs/acme/idps/corp";
 
 #[test]
 fn an_organization_manages_its_own_provider_and_the_configuration_the_platforms() {
-    Site::run(1, async |site| {
+    Fixture::run(1, async |site| {
         site.bodies_of_the_earlier_gateway_work_and_bad_ones_are_explained().await;
         site.the_check_says_what_is_wrong().await;
         site.a_provider_vouches_within_its_organisation().await;
@@ -21,8 +21,8 @@ fn an_organization_manages_its_own_provider_and_the_configuration_the_platforms(
     });
 }
 
-impl Site {
-    async fn create_with(&self, field: &str, value: Value) -> Answer {
+impl Fixture {
+    async fn create_with(&self, field: &str, value: Value) -> ApiResponse {
         let mut body = self.provider.body();
         body[field] = value;
         self.send(Method::POST, IDPS, body).await

@@ -8,15 +8,15 @@ use futures_util::future::join_all;
 use reqwest::Method;
 use serde_json::json;
 
-use super::{Site, assert_says};
-use crate::support::api::Answer;
+use super::{Fixture, assert_says};
+use crate::support::api::ApiResponse;
 use crate::support::browser::{Browser, Step};
 use crate::support::now_ms;
 use crate::support::provider::CLIENT_SECRET;
 
 #[test]
 fn access_tokens_are_checked_while_their_provider_rotates_keys_is_slow_or_down() {
-    Site::run(1, async |site| {
+    Fixture::run(1, async |site| {
         site.only_signatures_of_the_providers_keys_count().await;
         site.every_claim_is_checked().await;
         site.an_opaque_token_is_sent_only_to_a_provider_that_is_named().await;
@@ -24,8 +24,8 @@ fn access_tokens_are_checked_while_their_provider_rotates_keys_is_slow_or_down()
     });
 }
 
-impl Site {
-    async fn who(&self, token: &str) -> Answer {
+impl Fixture {
+    async fn who(&self, token: &str) -> ApiResponse {
         self.get_with(token, "/session", None).await
     }
 

@@ -19,7 +19,7 @@ pub struct Api {
 
 /// A complete HTTP response from a gateway node.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct ApiResponse {
     /// The response's HTTP status code.
     pub status: u16,
     /// All headers of the response.
@@ -28,7 +28,7 @@ pub struct Answer {
     pub body: String,
 }
 
-impl Answer {
+impl ApiResponse {
     /// Returns the body as JSON, or `null` if it isn't JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or(Value::Null)
@@ -42,7 +42,7 @@ impl Answer {
 
 /// The outcome of a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Written {
+pub enum WriteOutcome {
     /// The gateway acknowledged the write.
     Done,
     /// The write certainly had no effect.
@@ -88,7 +88,7 @@ impl Api {
         path: &str,
         body: Option<&Value>,
         headers: &[(&str, &str)],
-    ) -> Result<Answer, String> {
+    ) -> Result<ApiResponse, String> {
         let url = &self.urls[self.next.fetch_add(1, Ordering::Relaxed) % self.urls.len()];
         let mut request = self.client.request(method, format!("{url}{path}"));
         if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization")) {
@@ -104,11 +104,11 @@ impl Api {
         let status = response.status().as_u16();
         let headers = response.headers().clone();
         let body = response.text().await.map_err(|error| format!("{error:?}"))?;
-        Ok(Answer { status, headers, body })
+        Ok(ApiResponse { status, headers, body })
     }
 
     /// Sends a GET and returns the response, whatever its status.
-    pub async fn get(&self, path: &str) -> Result<Answer, String> {
+    pub async fn get(&self, path: &str) -> Result<ApiResponse, String> {
         self.send(Method::GET, path, None, &[]).await
     }
 
@@ -150,7 +150,7 @@ impl Api {
     pub async fn patch(&self, path: &str, body: &Value) {
         super::wait_for(&format!("PATCH {path}"), READ_LIMIT, || async {
             match self.patch_once(path, body).await {
-                Written::Done => Ok(()),
+                WriteOutcome::Done => Ok(()),
                 other => Err(other),
             }
         })
@@ -158,14 +158,14 @@ impl Api {
     }
 
     /// Sends a PATCH once, without retrying, and returns the outcome.
-    pub async fn patch_once(&self, path: &str, body: &Value) -> Written {
+    pub async fn patch_once(&self, path: &str, body: &Value) -> WriteOutcome {
         match self.send(Method::PATCH, path, Some(body), &[]).await {
-            Ok(answer) if answer.status == 200 => Written::Done,
+            Ok(answer) if answer.status == 200 => WriteOutcome::Done,
             Ok(answer) if answer.status == 504 || answer.status == 500 => {
-                Written::Unknown(answer.body)
+                WriteOutcome::Unknown(answer.body)
             }
-            Ok(answer) => Written::Refused(format!("{} {}", answer.status, answer.body)),
-            Err(error) => Written::Unknown(error),
+            Ok(answer) => WriteOutcome::Refused(format!("{} {}", answer.status, answer.body)),
+            Err(error) => WriteOutcome::Unknown(error),
         }
     }
 

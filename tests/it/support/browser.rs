@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use reqwest::{Client, ClientBuilder, Url};
 
-use super::api::Answer;
+use super::api::ApiResponse;
 
 /// Maximum number of redirects and form submissions per visit.
 const STEPS_MAX: usize = 20;
@@ -47,7 +47,7 @@ impl Browser {
     }
 
     /// Sends one request, and stores the response's cookies.
-    pub async fn send(&mut self, step: &Step) -> Answer {
+    pub async fn send(&mut self, step: &Step) -> ApiResponse {
         let request = match step.form.clone() {
             None => self.client.get(step.url.clone()),
             Some(form) => self
@@ -69,11 +69,11 @@ impl Browser {
             };
         }
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
-        Answer { status, headers, body: response.text().await.expect("a body") }
+        ApiResponse { status, headers, body: response.text().await.expect("a body") }
     }
 
     /// Follows redirects and submits forms with the `typed` fields. Returns the last response before the gateway's UI.
-    pub async fn visit(&mut self, url: &str, typed: &[(&str, &str)]) -> Answer {
+    pub async fn visit(&mut self, url: &str, typed: &[(&str, &str)]) -> ApiResponse {
         self.walk(url, typed, "/_/").await.0
     }
 
@@ -88,7 +88,7 @@ impl Browser {
         url: &str,
         typed: &[(&str, &str)],
         stop: &str,
-    ) -> (Answer, Option<Step>) {
+    ) -> (ApiResponse, Option<Step>) {
         let mut step = Step::get(url);
         for _ in 0..STEPS_MAX {
             let answer = self.send(&step).await;
@@ -101,7 +101,7 @@ impl Browser {
     }
 }
 
-fn following(step: &Step, answer: &Answer, typed: &[(&str, &str)]) -> Option<Step> {
+fn following(step: &Step, answer: &ApiResponse, typed: &[(&str, &str)]) -> Option<Step> {
     if let Some(location) = answer.header("location") {
         let form = step.form.clone().filter(|_| answer.status == 307);
         return Some(Step { url: step.url.join(location).ok()?, form });

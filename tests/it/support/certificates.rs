@@ -15,7 +15,7 @@ pub const CERT: &str = "node.pem";
 pub const KEY: &str = "node.key";
 
 /// A certificate authority that signs node certificates for one test.
-pub struct Authority {
+pub struct TestCa {
     /// The CA certificate, as PEM.
     pub pem: String,
     issuer: Issuer<'static, KeyPair>,
@@ -29,7 +29,7 @@ pub struct Signed {
     pub key: String,
 }
 
-impl Authority {
+impl TestCa {
     /// Creates a self-signed CA with this common name.
     pub fn new(name: &str) -> Self {
         let key = KeyPair::generate().expect("a key");

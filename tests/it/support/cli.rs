@@ -9,7 +9,7 @@ use super::cluster::{ADMIN_TOKEN, command};
 
 /// The result of a finished command.
 #[derive(Debug)]
-pub struct Ended {
+pub struct CommandOutput {
     /// The command's exit code.
     pub code: i32,
     /// The command's output.
@@ -18,7 +18,7 @@ pub struct Ended {
     pub stderr: String,
 }
 
-impl Ended {
+impl CommandOutput {
     /// Asserts that the command succeeded, and parses its output as JSON.
     #[track_caller]
     pub fn json(&self) -> Value {
@@ -34,7 +34,7 @@ impl Ended {
     }
 }
 
-impl From<Output> for Ended {
+impl From<Output> for CommandOutput {
     fn from(output: Output) -> Self {
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         Self {
@@ -46,14 +46,14 @@ impl From<Output> for Ended {
 }
 
 /// Runs the binary with these arguments and the admin token, and waits for it to exit.
-pub fn run(arguments: &[&str]) -> Ended {
+pub fn run(arguments: &[&str]) -> CommandOutput {
     let mut command = command();
     command.args(arguments).env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN);
     finish(command)
 }
 
 /// Runs a command to completion.
-pub fn finish(mut command: Command) -> Ended {
+pub fn finish(mut command: Command) -> CommandOutput {
     command.output().expect("the command runs").into()
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal};
 
 use super::api::Api;
-use super::certificates::{self, Authority};
+use super::certificates::{self, TestCa};
 use super::net::Network;
 use super::port_range::PortRange;
 use super::{ports, wait_for};
@@ -59,7 +59,7 @@ pub struct NodeProcess {
 }
 
 /// Where a node runs.
-pub struct Place {
+pub struct NodeLocation {
     /// The IP address that the node listens on.
     pub host: String,
     /// The node's data directory.
@@ -76,7 +76,7 @@ impl Cluster {
 
     /// Prepares nodes whose data directories `place` chooses from the root and the node's number.
     pub fn prepare_with(count: usize, place: impl Fn(&Path, usize) -> PathBuf) -> Self {
-        Self::prepare_at(count, |root, number| Place {
+        Self::prepare_at(count, |root, number| NodeLocation {
             host: "127.0.0.1".to_owned(),
             data: place(root, number),
             through: Vec::new(),
@@ -85,7 +85,7 @@ impl Cluster {
 
     /// Prepares a node at each address of a network, in which clients have their own addresses.
     pub fn prepare_in(network: &Network) -> Self {
-        let mut cluster = Self::prepare_at(network.nodes(), |root, number| Place {
+        let mut cluster = Self::prepare_at(network.nodes(), |root, number| NodeLocation {
             host: Network::address(number),
             data: root.join(format!("node-{number}")),
             through: network.enter(number),
@@ -95,7 +95,7 @@ impl Cluster {
     }
 
     /// Prepares nodes at the locations that `place` derives from the root and the node's number.
-    pub fn prepare_at(count: usize, place: impl Fn(&Path, usize) -> Place) -> Self {
+    pub fn prepare_at(count: usize, place: impl Fn(&Path, usize) -> NodeLocation) -> Self {
         let root = tempfile::tempdir().expect("a temporary directory");
         let sinks = root.path().join("sinks");
         std::fs::create_dir_all(&sinks).expect("the sink directory");
@@ -106,7 +106,7 @@ impl Cluster {
             })
             .collect();
         let hosts: Vec<_> = numbered.iter().map(|(_, place, ..)| place.host.clone()).collect();
-        let authority = Authority::new("test cluster");
+        let authority = TestCa::new("test cluster");
         certificates::write(root.path(), certificates::CA, &authority.pem);
         authority.sign_for(&hosts, 2100).write(root.path());
         let peers: Vec<_> = numbered
@@ -116,7 +116,7 @@ impl Cluster {
         let nodes = numbered
             .into_iter()
             .map(|(number, place, http_port, peer_port, mesh_ports)| {
-                let Place { host, data, through } = place;
+                let NodeLocation { host, data, through } = place;
                 let tls = |name: &str| root.path().join(name).display().to_string();
                 let environment = BTreeMap::from(
                     [

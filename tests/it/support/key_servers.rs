@@ -9,7 +9,7 @@ use reqwest::Method;
 use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
 
-use super::certificates::{self, Authority};
+use super::certificates::{self, TestCa};
 use super::{not_run, ports, root, wait_for};
 
 /// The exit code of a `.ci` script whose program is unavailable on this machine.
@@ -61,7 +61,7 @@ pub struct Vault {
     /// The URL of the listener with TLS, `https://127.0.0.1:port`.
     pub tls_url: String,
     /// The private CA that signed the server's certificate.
-    pub authority: Authority,
+    pub authority: TestCa,
     process: Process,
     /// The server's temporary home directory.
     pub home: tempfile::TempDir,
@@ -74,7 +74,7 @@ impl Vault {
         let home = tempfile::tempdir().expect("a temporary directory");
         let address = format!("127.0.0.1:{}", ports::free());
         let tls_address = format!("127.0.0.1:{}", ports::free());
-        let authority = Authority::new("Vault's own");
+        let authority = TestCa::new("Vault's own");
         authority.sign(2100).write(home.path());
         let file = |name: &str| home.path().join(name);
         let listener = json!({

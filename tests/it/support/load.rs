@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
-use super::api::{Api, Written};
+use super::api::{Api, WriteOutcome};
 use super::wait_for;
 
 /// Background writers, each with one register (an organization's display name).
@@ -115,8 +115,8 @@ async fn count_up(
         // Only an acknowledgment raises the floor. After any other outcome the next attempt writes a higher
         // value, so a late success of this write still falls between the floor and that value.
         match api.patch_once(&path, &body).await {
-            Written::Done => register.acknowledged.store(value, Ordering::SeqCst),
-            Written::Refused(_) | Written::Unknown(_) => {
+            WriteOutcome::Done => register.acknowledged.store(value, Ordering::SeqCst),
+            WriteOutcome::Refused(_) | WriteOutcome::Unknown(_) => {
                 tokio::time::sleep(super::POLL_INTERVAL).await;
             }
         }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use reqwest::Method;
 use serde_json::json;
 
-use super::api::{Answer, Api};
+use super::api::{Api, ApiResponse};
 use super::cluster::Cluster;
 use super::history::{self, Action, Operation, Totals};
 use super::random::Random;
@@ -169,7 +169,7 @@ async fn read(api: &Api, register: usize, shared: &Shared) -> bool {
     }
 }
 
-fn index(answer: &Answer) -> u64 {
+fn index(answer: &ApiResponse) -> u64 {
     let text = answer.header("x-peat-index").expect("every response has an index");
     text.parse().expect("a log index")
 }

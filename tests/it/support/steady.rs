@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::api::{Api, Written};
+use super::api::{Api, WriteOutcome};
 
 /// Running writers and readers, with their failures so far.
-pub struct Steady {
+pub struct SteadyLoad {
     shared: Arc<Shared>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
 }
@@ -27,7 +27,7 @@ struct Gaps {
     longest: Duration,
 }
 
-impl Steady {
+impl SteadyLoad {
     /// Creates one organization per writer, and starts the writers and an equal number of readers, each with
     /// its own connection to one of `urls`.
     pub async fn start(urls: &[String], clients: usize) -> Self {
@@ -72,7 +72,7 @@ impl Steady {
         *gaps = Gaps { last: Instant::now(), longest: Duration::ZERO };
     }
 
-    /// The longest time without an acknowledged write since [`Steady::reset_gap`].
+    /// The longest time without an acknowledged write since [`SteadyLoad::reset_gap`].
     pub fn longest_gap(&self) -> Duration {
         let gaps = self.shared.gaps.lock().unwrap_or_else(PoisonError::into_inner);
         gaps.longest.max(gaps.last.elapsed())
@@ -124,14 +124,14 @@ async fn write(shared: Arc<Shared>, number: usize, api: Api) {
         let value = shared.writes[number].load(Ordering::SeqCst) + 1;
         let body = json!({ "display_name": value.to_string() });
         match api.patch_once(&path, &body).await {
-            Written::Done => {
+            WriteOutcome::Done => {
                 shared.writes[number].store(value, Ordering::SeqCst);
                 let mut gaps = shared.gaps.lock().unwrap_or_else(PoisonError::into_inner);
                 gaps.longest = gaps.longest.max(gaps.last.elapsed());
                 gaps.last = Instant::now();
             }
-            Written::Refused(why) => shared.failed(format!("write rejected: {why}")),
-            Written::Unknown(why) => shared.failed(format!("write unknown: {why}")),
+            WriteOutcome::Refused(why) => shared.failed(format!("write rejected: {why}")),
+            WriteOutcome::Unknown(why) => shared.failed(format!("write unknown: {why}")),
         }
     }
 }

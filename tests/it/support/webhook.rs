@@ -17,12 +17,12 @@ use tokio::sync::watch;
 pub struct Receiver {
     /// The URL that sinks deliver to.
     pub url: String,
-    state: Arc<Seen>,
+    state: Arc<ReceiverState>,
     server: tokio::task::JoinHandle<()>,
 }
 
 #[derive(Default)]
-struct Seen {
+struct ReceiverState {
     secret: Mutex<Option<String>>,
     accepted: Mutex<Vec<(String, Vec<u8>)>>,
     rejected: Mutex<Vec<String>>,
@@ -45,7 +45,7 @@ impl Receiver {
     pub async fn start_at(host: &str) -> Self {
         let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let url = format!("http://{}/events", listener.local_addr().expect("its address"));
-        let state = Arc::new(Seen::default());
+        let state = Arc::new(ReceiverState::default());
         let app = Router::new().route("/events", post(receive)).with_state(state.clone());
         let server = tokio::spawn(async move {
             axum::serve(listener, app).await.expect("the receiver serves");
@@ -110,7 +110,11 @@ impl Drop for Receiver {
     }
 }
 
-async fn receive(State(seen): State<Arc<Seen>>, headers: HeaderMap, body: Bytes) -> StatusCode {
+async fn receive(
+    State(seen): State<Arc<ReceiverState>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> StatusCode {
     if let Some(status) = *seen.failure.lock().expect("no panic under the lock") {
         return status;
     }

@@ -10,22 +10,22 @@ use std::time::{Duration, Instant};
 /// latest commit index.
 pub(crate) struct LeaderContact {
     start: Instant,
-    heard: Moment,
-    taken_in: Moment,
+    heard: AtomicInstant,
+    taken_in: AtomicInstant,
     /// The highest commit index in the heartbeats that consensus has processed.
     committed: AtomicU64,
 }
 
 /// Milliseconds since startup, plus one; 0 means never.
 #[derive(Default)]
-struct Moment(AtomicU64);
+struct AtomicInstant(AtomicU64);
 
 impl LeaderContact {
     pub(crate) fn new() -> Self {
         Self {
             start: Instant::now(),
-            heard: Moment::default(),
-            taken_in: Moment::default(),
+            heard: AtomicInstant::default(),
+            taken_in: AtomicInstant::default(),
             committed: AtomicU64::new(0),
         }
     }
@@ -57,7 +57,7 @@ impl LeaderContact {
         Some((age, self.committed.load(Ordering::Acquire)))
     }
 
-    fn age_of(&self, moment: &Moment) -> Option<Duration> {
+    fn age_of(&self, moment: &AtomicInstant) -> Option<Duration> {
         let last_ms = moment.0.load(Ordering::Acquire).checked_sub(1)?;
         Some(self.start.elapsed().saturating_sub(Duration::from_millis(last_ms)))
     }

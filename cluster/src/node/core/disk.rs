@@ -10,10 +10,10 @@ use crate::transport::admission::out_of_service;
 
 /// Whether the other nodes have confirmed this node's disk.
 #[derive(Clone)]
-pub(crate) struct ConfirmedDisk(Arc<watch::Sender<Standing>>);
+pub(crate) struct ConfirmedDisk(Arc<watch::Sender<DiskConfirmation>>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum DiskConfirmation {
     Asking,
     Confirmed,
     SetBack,
@@ -21,14 +21,14 @@ pub(crate) enum Standing {
 
 impl Default for ConfirmedDisk {
     fn default() -> Self {
-        Self(Arc::new(watch::Sender::new(Standing::Asking)))
+        Self(Arc::new(watch::Sender::new(DiskConfirmation::Asking)))
     }
 }
 
 impl ConfirmedDisk {
     /// Whether the other members have confirmed this node's disk.
     pub(crate) fn is_confirmed(&self) -> bool {
-        *self.0.borrow() == Standing::Confirmed
+        *self.0.borrow() == DiskConfirmation::Confirmed
     }
 
     /// Resolves when the disk is confirmed.
@@ -40,14 +40,14 @@ impl ConfirmedDisk {
             return Ok(());
         }
         let mut standing = self.0.subscribe();
-        let known = standing.wait_for(|standing| *standing != Standing::Asking).await;
+        let known = standing.wait_for(|standing| *standing != DiskConfirmation::Asking).await;
         match known.map(|standing| *standing) {
-            Ok(Standing::Confirmed) => Ok(()),
+            Ok(DiskConfirmation::Confirmed) => Ok(()),
             _ => Err(out_of_service("its disk was rolled back")),
         }
     }
 
-    pub(crate) fn set(&self, standing: Standing) {
+    pub(crate) fn set(&self, standing: DiskConfirmation) {
         self.0.send_replace(standing);
     }
 }

@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::message;
-use super::order::{Announced, Answer, Order, Request};
-use super::route::Orders;
+use super::request::{Announcement, ChangeResult, Operation, Request};
+use super::route::MembershipRouter;
 use crate::membership::code;
 use crate::node::core::Core;
 use crate::node::departure::Exit;
@@ -35,7 +35,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Announces this node to the leader, and acts on the response.
 pub(crate) struct Announcer<'a> {
     pub(crate) core: &'a Core,
-    pub(crate) orders: Orders,
+    pub(crate) orders: MembershipRouter,
     pub(crate) exit: &'a Exit,
 }
 
@@ -46,7 +46,7 @@ impl Announcer<'_> {
         let others: Vec<_> = membership.nodes().filter(|(node, _)| **node != own).collect();
         let leader = self.core.leader().map(|leader| leader.0);
         let request = Request {
-            order: Order::Announce(announced(self.core)),
+            order: Operation::Announce(announced(self.core)),
             actor: self.core.own_actor(),
             expected: None,
         };
@@ -86,8 +86,8 @@ impl Announcer<'_> {
         }
     }
 
-    async fn answered(&self, answer: Answer) {
-        let Answer::Refused(refusal) = answer else { return };
+    async fn answered(&self, answer: ChangeResult) {
+        let ChangeResult::Refused(refusal) = answer else { return };
         match refusal.code.as_str() {
             state_code::NODE_REMOVED => self.exit.leave(self.core).await,
             code::DUPLICATE_NODE => {
@@ -120,6 +120,6 @@ pub(crate) async fn run(announcer: Announcer<'_>, shutdown: CancellationToken) {
 }
 
 /// Returns this node's announcement: its IDs, name and addresses.
-fn announced(core: &Core) -> Announced {
-    Announced { node_id: core.node_id().0, member: core.member.clone(), boot_id: core.boot_id }
+fn announced(core: &Core) -> Announcement {
+    Announcement { node_id: core.node_id().0, member: core.member.clone(), boot_id: core.boot_id }
 }

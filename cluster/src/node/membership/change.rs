@@ -14,11 +14,11 @@ use peat_gateway_state::outcome::RefusalKind;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome};
 use tokio::time::{Duration, Instant};
 
-use super::order::Answer;
+use super::request::ChangeResult;
 use crate::error::ProposeError;
 use crate::membership::{MembershipChanged, MembershipConfig};
 use crate::node::core::Core;
-use crate::node::introduce::Introductions;
+use crate::node::handshake::HandshakeClient;
 use crate::node::versions::Versions;
 use crate::node::write::Proposals;
 use crate::raft::{Member, StoredMembership, TypeConfig};
@@ -42,13 +42,13 @@ pub(super) struct Plan {
 }
 
 /// The leadership and the membership that a change is validated against.
-pub(super) struct Standing {
+pub(super) struct MembershipContext {
     pub(super) fence: Fence,
     pub(super) leader: CommittedLeaderIdOf<TypeConfig>,
     pub(super) membership: Arc<StoredMembership>,
 }
 
-impl Standing {
+impl MembershipContext {
     pub(super) fn index(&self) -> u64 {
         self.membership.log_id().as_ref().map_or(0, |id| id.index)
     }
@@ -96,7 +96,7 @@ impl MembershipState {
 pub(crate) struct Members<'a> {
     pub(crate) core: &'a Core,
     pub(crate) state: &'a MembershipState,
-    pub(crate) introductions: &'a Introductions,
+    pub(crate) introductions: &'a HandshakeClient,
     pub(crate) versions: Versions<'a>,
     pub(crate) proposals: Proposals<'a>,
 }
@@ -104,12 +104,12 @@ pub(crate) struct Members<'a> {
 impl Members<'_> {
     /// Returns the current leadership and membership, or the response for the caller if this node
     /// currently can't make a change.
-    pub(super) async fn standing(&self) -> Result<Standing, Answer> {
-        let not_leader = || Answer::NotLeader(self.core.leader().map(|leader| leader.0));
+    pub(super) async fn standing(&self) -> Result<MembershipContext, ChangeResult> {
+        let not_leader = || ChangeResult::NotLeader(self.core.leader().map(|leader| leader.0));
         let Leadership::Leader { term, epoch } = *self.core.leadership.borrow() else {
             return Err(match self.core.leader() {
                 Some(leader) if leader == self.core.node_id() => {
-                    Answer::Nothing("the leader has just been elected".to_owned())
+                    ChangeResult::Nothing("the leader has just been elected".to_owned())
                 }
                 _ => not_leader(),
             });
@@ -123,34 +123,34 @@ impl Members<'_> {
             (memberships.effective().clone(), *memberships.committed().log_id())
         });
         let (membership, committed) =
-            state.await.map_err(|error| Answer::Nothing(error.to_string()))?;
+            state.await.map_err(|error| ChangeResult::Nothing(error.to_string()))?;
         if *membership.log_id() != committed {
-            return Err(Answer::Nothing("an earlier change is not committed yet".to_owned()));
+            return Err(ChangeResult::Nothing("an earlier change is not committed yet".to_owned()));
         }
         let fence = Fence { term, epoch: Some(epoch) };
-        Ok(Standing { fence, leader: leader.to_committed_leader_id(), membership })
+        Ok(MembershipContext { fence, leader: leader.to_committed_leader_id(), membership })
     }
 
     /// Commits the audit record that must precede a change, and returns its log index.
     pub(super) async fn record(
         &self,
-        standing: &Standing,
+        standing: &MembershipContext,
         actor: &Actor,
         change: MembershipChange,
-    ) -> Result<u64, Answer> {
+    ) -> Result<u64, ChangeResult> {
         let command = RecordMembership { fence: standing.fence, change };
         let envelope = Envelope::new(actor.clone(), Command::RecordMembership(command));
         match self.proposals.propose_leader_work(&envelope, RECORD_TIMEOUT).await {
             Ok(committed) => match committed.outcome {
                 Outcome::Refused(refusal) if refusal.kind == RefusalKind::Fenced => {
-                    Err(Answer::NotLeader(None))
+                    Err(ChangeResult::NotLeader(None))
                 }
-                Outcome::Refused(refusal) => Err(Answer::Refused(refusal)),
+                Outcome::Refused(refusal) => Err(ChangeResult::Refused(refusal)),
                 _ => Ok(committed.applied_index),
             },
-            Err(ProposeError::Unknown(reason)) => Err(Answer::Unknown(reason)),
-            Err(ProposeError::NotLeader) => Err(Answer::NotLeader(None)),
-            Err(error) => Err(Answer::Nothing(error.to_string())),
+            Err(ProposeError::Unknown(reason)) => Err(ChangeResult::Unknown(reason)),
+            Err(ProposeError::NotLeader) => Err(ChangeResult::NotLeader(None)),
+            Err(error) => Err(ChangeResult::Nothing(error.to_string())),
         }
     }
 
@@ -158,11 +158,11 @@ impl Members<'_> {
     /// validated.
     pub(super) async fn make(
         &self,
-        standing: &Standing,
+        standing: &MembershipContext,
         actor: &Actor,
         plan: Plan,
         deadline: Instant,
-    ) -> Result<MembershipChanged, Answer> {
+    ) -> Result<MembershipChanged, ChangeResult> {
         tracing::info!(change = ?plan.record, by = actor.principal, "changing membership");
         let index = self.record(standing, actor, plan.record).await?;
         let conditions = [
@@ -179,7 +179,7 @@ impl Members<'_> {
                 index: index.max(done.log_id.index),
             }),
             Ok(Err(error)) => Err(after_recording(error)),
-            Err(_) => Err(Answer::Unknown(
+            Err(_) => Err(ChangeResult::Unknown(
                 "timed out waiting for a quorum; the change may still take effect".to_owned(),
             )),
         }
@@ -187,13 +187,13 @@ impl Members<'_> {
 }
 
 /// Translates a Raft error that occurred after the change was recorded.
-fn after_recording(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Answer {
+fn after_recording(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ChangeResult {
     match error {
         // Raft wrote nothing. A recorded removal is final regardless, and the next leader completes it.
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
             error @ ChangeMembershipError::InProgress(_),
-        )) => Answer::Nothing(error.to_string()),
-        error => Answer::Unknown(format!("error after the change was recorded: {error}")),
+        )) => ChangeResult::Nothing(error.to_string()),
+        error => ChangeResult::Unknown(format!("error after the change was recorded: {error}")),
     }
 }
 

@@ -7,35 +7,35 @@ use peat_gateway_proto::cluster::membership_request::Order as Wire;
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::{Actor, codec};
 
-use super::order::{Announced, Answer, Order, Request};
+use super::request::{Announcement, ChangeResult, Operation, Request};
 use crate::membership::{MembershipChanged, MembershipOrder};
 use crate::wire::stored::member_to_stored;
 
 pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::MembershipRequest {
     let order = match &request.order {
-        Order::Asked(MembershipOrder::Add { peer_address, learner_only }) => {
+        Operation::Asked(MembershipOrder::Add { peer_address, learner_only }) => {
             Wire::Add(proto::AddMember {
                 peer_address: peer_address.clone(),
                 learner_only: *learner_only,
             })
         }
-        Order::Asked(MembershipOrder::Promote { node, replaces }) => {
+        Operation::Asked(MembershipOrder::Promote { node, replaces }) => {
             Wire::Promote(proto::PromoteMember {
                 node_id: node.0,
                 replaces: replaces.map_or(0, |node| node.0),
             })
         }
-        Order::Asked(MembershipOrder::Remove { node, forced }) => {
+        Operation::Asked(MembershipOrder::Remove { node, forced }) => {
             Wire::Remove(proto::RemoveMember { node_id: node.0, forced: forced.clone() })
         }
-        Order::Asked(MembershipOrder::Transfer { to }) => {
+        Operation::Asked(MembershipOrder::Transfer { to }) => {
             Wire::Transfer(proto::TransferLeadership { node_id: to.map_or(0, |node| node.0) })
         }
-        Order::Join(node) => Wire::Join(proto::JoinMember {
+        Operation::Join(node) => Wire::Join(proto::JoinMember {
             member: Some(member_to_stored(node.node_id, &node.member)),
             boot_id: node.boot_id,
         }),
-        Order::Announce(node) => Wire::Announce(proto::AnnounceMember {
+        Operation::Announce(node) => Wire::Announce(proto::AnnounceMember {
             member: Some(member_to_stored(node.node_id, &node.member)),
             boot_id: node.boot_id,
         }),
@@ -54,23 +54,23 @@ pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::Membership
 pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, String> {
     let node = |id: u64| (id != 0).then_some(NodeId(id));
     let order = match message.order.ok_or("the request type is unknown to this build")? {
-        Wire::Add(add) => Order::Asked(MembershipOrder::Add {
+        Wire::Add(add) => Operation::Asked(MembershipOrder::Add {
             peer_address: add.peer_address,
             learner_only: add.learner_only,
         }),
-        Wire::Promote(promote) => Order::Asked(MembershipOrder::Promote {
+        Wire::Promote(promote) => Operation::Asked(MembershipOrder::Promote {
             node: NodeId(promote.node_id),
             replaces: node(promote.replaces),
         }),
-        Wire::Remove(remove) => Order::Asked(MembershipOrder::Remove {
+        Wire::Remove(remove) => Operation::Asked(MembershipOrder::Remove {
             node: NodeId(remove.node_id),
             forced: remove.forced,
         }),
         Wire::Transfer(transfer) => {
-            Order::Asked(MembershipOrder::Transfer { to: node(transfer.node_id) })
+            Operation::Asked(MembershipOrder::Transfer { to: node(transfer.node_id) })
         }
-        Wire::Join(join) => Order::Join(announced(join.member, join.boot_id)?),
-        Wire::Announce(node) => Order::Announce(announced(node.member, node.boot_id)?),
+        Wire::Join(join) => Operation::Join(announced(join.member, join.boot_id)?),
+        Wire::Announce(node) => Operation::Announce(announced(node.member, node.boot_id)?),
     };
     Ok(Request {
         order,
@@ -87,47 +87,49 @@ pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, St
 pub(crate) fn announced(
     member: Option<peat_gateway_proto::stored::Member>,
     boot_id: u64,
-) -> Result<Announced, String> {
+) -> Result<Announcement, String> {
     let member = member.ok_or("the message has no member")?;
-    Ok(Announced { node_id: member.node_id, member: member.into(), boot_id })
+    Ok(Announcement { node_id: member.node_id, member: member.into(), boot_id })
 }
 
-pub(super) fn answer_to_wire(answer: Answer) -> proto::MembershipResponse {
+pub(super) fn answer_to_wire(answer: ChangeResult) -> proto::MembershipResponse {
     use proto::membership_response::Result as Wire;
     let result = match answer {
-        Answer::Changed(changed) => Wire::Changed(proto::MembershipChanged {
+        ChangeResult::Changed(changed) => Wire::Changed(proto::MembershipChanged {
             membership_index: changed.membership,
             node_id: changed.node.0,
             index: changed.index,
         }),
-        Answer::NotLeader(leader) => {
+        ChangeResult::NotLeader(leader) => {
             Wire::NotLeader(proto::NotLeader { leader: leader.unwrap_or_default() })
         }
-        Answer::Refused(refusal) => Wire::Refused(codec::encode(&refusal).into()),
-        Answer::Nothing(reason) => Wire::Unavailable(reason),
-        Answer::Unknown(reason) => Wire::Unknown(reason),
+        ChangeResult::Refused(refusal) => Wire::Refused(codec::encode(&refusal).into()),
+        ChangeResult::Nothing(reason) => Wire::Unavailable(reason),
+        ChangeResult::Unknown(reason) => Wire::Unknown(reason),
     };
     proto::MembershipResponse { result: Some(result) }
 }
 
-pub(crate) fn answer_from_wire(response: proto::MembershipResponse) -> Answer {
+pub(crate) fn answer_from_wire(response: proto::MembershipResponse) -> ChangeResult {
     use proto::membership_response::Result as Wire;
     match response.result {
-        Some(Wire::Changed(changed)) => Answer::Changed(MembershipChanged {
+        Some(Wire::Changed(changed)) => ChangeResult::Changed(MembershipChanged {
             membership: changed.membership_index,
             node: NodeId(changed.node_id),
             index: changed.index,
         }),
         Some(Wire::NotLeader(other)) => {
-            Answer::NotLeader((other.leader != 0).then_some(other.leader))
+            ChangeResult::NotLeader((other.leader != 0).then_some(other.leader))
         }
         Some(Wire::Refused(bytes)) => match codec::decode(&bytes) {
-            Ok(refusal) => Answer::Refused(refusal),
-            Err(error) => Answer::Unknown(format!("could not read the leader's response: {error}")),
+            Ok(refusal) => ChangeResult::Refused(refusal),
+            Err(error) => {
+                ChangeResult::Unknown(format!("could not read the leader's response: {error}"))
+            }
         },
-        Some(Wire::Unavailable(reason)) => Answer::Nothing(reason),
-        Some(Wire::Unknown(reason)) => Answer::Unknown(reason),
-        None => Answer::Unknown("the leader's response is empty".to_owned()),
+        Some(Wire::Unavailable(reason)) => ChangeResult::Nothing(reason),
+        Some(Wire::Unknown(reason)) => ChangeResult::Unknown(reason),
+        None => ChangeResult::Unknown("the leader's response is empty".to_owned()),
     }
 }
 
@@ -140,7 +142,7 @@ mod tests {
         for (forced, expected) in
             [(None, None), (Some(String::new()), Some(0)), (Some("lost".to_owned()), Some(7))]
         {
-            let order = Order::Asked(MembershipOrder::Remove { node: NodeId(3), forced });
+            let order = Operation::Asked(MembershipOrder::Remove { node: NodeId(3), forced });
             let actor = Actor {
                 principal: "a".into(),
                 source: "b".into(),

@@ -12,21 +12,21 @@
 //! * [`announce`]: members report their boot ID and addresses. [`reconcile`]: the leader's automatic
 //!   changes.
 //! * [`watch`]: caches addresses and removed IDs. [`message`]: the wire encoding of requests.
-//! * [`order`]: request and response types. [`route`]: forwarding to the leader.
-//! * [`hear`]: the leader's side of an announcement. [`refusals`]: why a node is not admitted.
+//! * [`request`]: request and response types. [`route`]: forwarding to the leader.
+//! * [`handle_announcement`]: the leader's side of an announcement. [`validation`]: why a node is not admitted.
 
 pub(super) mod announce;
 pub(super) mod change;
-mod hear;
+mod handle_announcement;
 pub(super) mod message;
-pub(crate) mod order;
 mod plan;
 mod quorum;
 pub(super) mod reconcile;
-mod refusals;
+pub(crate) mod request;
 pub(super) mod route;
 #[cfg(test)]
 mod tests;
+mod validation;
 pub(super) mod watch;
 
 use peat_gateway_state::query;

@@ -10,10 +10,10 @@ use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::outcome::{Refusal, RefusalKind, code as state_code};
 use tokio::time::Instant;
 
-use super::change::{Changes, Members, Plan, Standing, record_of};
-use super::order::{Announced, Answer, Order, Request};
+use super::change::{Changes, Members, MembershipContext, Plan, record_of};
 use super::quorum::check_quorum;
-use super::refusals::{check_cluster, refused};
+use super::request::{Announcement, ChangeResult, Operation, Request};
+use super::validation::{check_cluster, refused};
 use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipOrder, code};
 use crate::node::transfer::{TransferError, transfer_leadership};
 use crate::raft::Member;
@@ -28,14 +28,15 @@ impl Members<'_> {
         &self,
         request: Request,
         deadline: Instant,
-    ) -> Result<MembershipChanged, Answer> {
+    ) -> Result<MembershipChanged, ChangeResult> {
         let one = tokio::time::timeout_at(deadline, self.state.changing.lock()).await;
-        let _one = one.map_err(|_| Answer::Nothing("another change is in progress".to_owned()))?;
+        let _one =
+            one.map_err(|_| ChangeResult::Nothing("another change is in progress".to_owned()))?;
         let standing = self.standing().await?;
         if let Some(expected) = request.expected
             && expected != standing.index()
         {
-            return Err(Answer::Refused(Refusal::new(
+            return Err(ChangeResult::Refused(Refusal::new(
                 RefusalKind::PreconditionFailed,
                 state_code::PRECONDITION_FAILED,
                 format!(
@@ -46,7 +47,7 @@ impl Members<'_> {
             )));
         }
         if standing.is_joint() {
-            return Err(Answer::Nothing("an earlier change is still in progress".to_owned()));
+            return Err(ChangeResult::Nothing("an earlier change is still in progress".to_owned()));
         }
         self.carry_out(request.order, &standing, &request.actor, deadline).await
     }
@@ -54,30 +55,30 @@ impl Members<'_> {
     /// Validates a request against the membership, and executes it.
     async fn carry_out(
         &self,
-        order: Order,
-        standing: &Standing,
+        order: Operation,
+        standing: &MembershipContext,
         actor: &Actor,
         deadline: Instant,
-    ) -> Result<MembershipChanged, Answer> {
+    ) -> Result<MembershipChanged, ChangeResult> {
         let plan = match order {
-            Order::Asked(MembershipOrder::Add { peer_address, learner_only }) => {
+            Operation::Asked(MembershipOrder::Add { peer_address, learner_only }) => {
                 self.plan_add(standing, &peer_address, learner_only).await?
             }
-            Order::Asked(MembershipOrder::Promote { node, replaces }) => {
+            Operation::Asked(MembershipOrder::Promote { node, replaces }) => {
                 let replaces = replaces.map(|old| old.0);
                 self.plan_promote(standing, node.0, replaces).await?
             }
-            Order::Asked(MembershipOrder::Remove { node, forced }) => {
+            Operation::Asked(MembershipOrder::Remove { node, forced }) => {
                 self.plan_remove(standing, node.0, forced).await?
             }
-            Order::Asked(MembershipOrder::Transfer { to }) => {
+            Operation::Asked(MembershipOrder::Transfer { to }) => {
                 return self.transfer(standing, actor, to, deadline).await;
             }
-            Order::Join(joins) => match self.plan_join(standing, joins).await? {
+            Operation::Join(joins) => match self.plan_join(standing, joins).await? {
                 Ok(plan) => plan,
                 Err(node) => return Ok(unchanged(standing, node)),
             },
-            Order::Announce(announced) => match self.hear(standing, announced).await? {
+            Operation::Announce(announced) => match self.hear(standing, announced).await? {
                 Some(plan) => plan,
                 None => return Ok(unchanged(standing, self.core.node_id().0)),
             },
@@ -87,10 +88,10 @@ impl Members<'_> {
 
     async fn plan_add(
         &self,
-        standing: &Standing,
+        standing: &MembershipContext,
         address: &str,
         learner_only: bool,
-    ) -> Result<Plan, Answer> {
+    ) -> Result<Plan, ChangeResult> {
         let found = self.introductions.identify(address).await.map_err(|why| {
             refused(
                 RefusalKind::Conflict,
@@ -103,13 +104,15 @@ impl Members<'_> {
         })?;
         self.check_newcomer(standing, found.node_id)?;
         self.check_version(&found)?;
-        let own =
-            self.core.cluster_id().ok_or_else(|| Answer::Nothing("no cluster yet".to_owned()))?;
+        let own = self
+            .core
+            .cluster_id()
+            .ok_or_else(|| ChangeResult::Nothing("no cluster yet".to_owned()))?;
         let belongs_to =
             match found.cluster_id {
                 Some(cluster) => cluster,
                 None => self.introductions.adopt(address, found.node_id, own).await.map_err(
-                    |status| Answer::Nothing(format!("{address}: {}", status.message())),
+                    |status| ChangeResult::Nothing(format!("{address}: {}", status.message())),
                 )?,
             };
         check_cluster(&found, belongs_to, own)?;
@@ -123,9 +126,9 @@ impl Members<'_> {
     /// Plans a node's join request. The inner `Err` contains the node's ID if it is already a member.
     async fn plan_join(
         &self,
-        standing: &Standing,
-        joins: Announced,
-    ) -> Result<Result<Plan, u64>, Answer> {
+        standing: &MembershipContext,
+        joins: Announcement,
+    ) -> Result<Result<Plan, u64>, ChangeResult> {
         if standing.member(joins.node_id).is_some() {
             return Ok(Err(joins.node_id));
         }
@@ -136,10 +139,10 @@ impl Members<'_> {
 
     async fn plan_promote(
         &self,
-        standing: &Standing,
+        standing: &MembershipContext,
         node: u64,
         replaces: Option<u64>,
-    ) -> Result<Plan, Answer> {
+    ) -> Result<Plan, ChangeResult> {
         member_or_refuse(standing, node)?;
         if !standing.is_learner(node) {
             let detail = format!("node {} is already a voter", NodeId(node));
@@ -169,7 +172,7 @@ impl Members<'_> {
     }
 
     /// Rejects a learner that lags too far behind.
-    fn check_caught_up(&self, node: u64) -> Result<(), Answer> {
+    fn check_caught_up(&self, node: u64) -> Result<(), ChangeResult> {
         let lag = self.lag_of(node);
         if lag.is_some_and(|lag| lag < CAUGHT_UP_ENTRIES_MAX) {
             return Ok(());
@@ -196,10 +199,10 @@ impl Members<'_> {
 
     async fn plan_remove(
         &self,
-        standing: &Standing,
+        standing: &MembershipContext,
         node: u64,
         forced: Option<String>,
-    ) -> Result<Plan, Answer> {
+    ) -> Result<Plan, ChangeResult> {
         let forced = forced.map(|reason| reason.trim().to_owned());
         if forced.as_ref().is_some_and(|r| r.is_empty() || r.len() > REASON_BYTES_MAX) {
             let detail =
@@ -237,12 +240,16 @@ impl Members<'_> {
 
     /// Transfers leadership if the node to remove is this leader. The new leader then makes the
     /// change.
-    async fn hand_on_before_removal(&self, standing: &Standing, node: u64) -> Result<(), Answer> {
+    async fn hand_on_before_removal(
+        &self,
+        standing: &MembershipContext,
+        node: u64,
+    ) -> Result<(), ChangeResult> {
         if node != self.core.node_id().0 || standing.voters().len() == 1 {
             return Ok(());
         }
         match transfer_leadership(self.core, None, HAND_ON_TIMEOUT).await {
-            Ok(leader) => Err(Answer::NotLeader(Some(leader.0))),
+            Ok(leader) => Err(ChangeResult::NotLeader(Some(leader.0))),
             // No voter could take over. Raft can remove a leader without a transfer.
             Err(error) => {
                 tracing::warn!(%error, "removing the leader without transferring leadership");
@@ -253,11 +260,11 @@ impl Members<'_> {
 
     async fn transfer(
         &self,
-        standing: &Standing,
+        standing: &MembershipContext,
         actor: &Actor,
         to: Option<NodeId>,
         deadline: Instant,
-    ) -> Result<MembershipChanged, Answer> {
+    ) -> Result<MembershipChanged, ChangeResult> {
         if let Some(to) = to {
             member_or_refuse(standing, to.0)?;
             if to == self.core.node_id() {
@@ -279,16 +286,16 @@ impl Members<'_> {
             Ok(leader) => {
                 Ok(MembershipChanged { membership: standing.index(), node: leader, index })
             }
-            Err(TransferError::NotLeader) => Err(Answer::NotLeader(None)),
+            Err(TransferError::NotLeader) => Err(ChangeResult::NotLeader(None)),
             Err(error @ (TransferError::NotAVoter(_) | TransferError::NoOther)) => {
                 Err(refused(RefusalKind::Conflict, code::NOT_A_VOTER, error.to_string()))
             }
-            Err(error) => Err(Answer::Unknown(error.to_string())),
+            Err(error) => Err(ChangeResult::Unknown(error.to_string())),
         }
     }
 }
 
-fn unchanged(standing: &Standing, node: u64) -> MembershipChanged {
+fn unchanged(standing: &MembershipContext, node: u64) -> MembershipChanged {
     let membership = standing.index();
     MembershipChanged { membership, node: NodeId(node), index: membership }
 }
@@ -302,7 +309,7 @@ fn adding(node: u64, member: Member) -> Plan {
 }
 
 /// Returns the changes that remove a voter or a learner.
-pub(super) fn removing(standing: &Standing, node: u64) -> Changes {
+pub(super) fn removing(standing: &MembershipContext, node: u64) -> Changes {
     let nodes = BTreeSet::from([node]);
     if standing.is_learner(node) {
         Changes::RemoveNodes(nodes)
@@ -311,7 +318,7 @@ pub(super) fn removing(standing: &Standing, node: u64) -> Changes {
     }
 }
 
-fn member_or_refuse(standing: &Standing, node: u64) -> Result<&Member, Answer> {
+fn member_or_refuse(standing: &MembershipContext, node: u64) -> Result<&Member, ChangeResult> {
     standing.member(node).ok_or_else(|| {
         let detail = format!("there is no member {}", NodeId(node));
         refused(RefusalKind::NotFound, state_code::NOT_FOUND, detail)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::change::Standing;
+use super::change::MembershipContext;
 use crate::node::core::Core;
 use crate::node::status;
 
@@ -18,7 +18,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The reachable voters are not a majority.
 pub(super) async fn check_quorum(
     core: &Core,
-    standing: &Standing,
+    standing: &MembershipContext,
     voters: &BTreeSet<u64>,
 ) -> Result<(), String> {
     let asked = voters.iter().map(|node| async move {

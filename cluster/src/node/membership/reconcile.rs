@@ -15,10 +15,10 @@ use peat_gateway_state::query;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::change::{Changes, Members, Plan, Standing};
-use super::order::Answer;
+use super::change::{Changes, Members, MembershipContext, Plan};
 use super::plan::removing;
 use super::quorum::check_quorum;
+use super::request::ChangeResult;
 use crate::membership::CAUGHT_UP_ENTRIES_MAX;
 use crate::status::Leadership;
 
@@ -53,7 +53,7 @@ pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
 }
 
 impl Members<'_> {
-    async fn look_after(&self, caught_up: &mut CaughtUp) -> Result<(), Answer> {
+    async fn look_after(&self, caught_up: &mut CaughtUp) -> Result<(), ChangeResult> {
         if !matches!(*self.core.leadership.borrow(), Leadership::Leader { .. }) {
             caught_up.clear();
             return Ok(());
@@ -75,7 +75,7 @@ impl Members<'_> {
 
     /// Plans the rest of an unfinished change. A removal waits until a majority of the remaining
     /// voters is reachable, because the cluster would otherwise become unavailable.
-    async fn unfinished(&self, standing: &Standing) -> Option<Plan> {
+    async fn unfinished(&self, standing: &MembershipContext) -> Option<Plan> {
         if standing.is_joint() {
             let changes = Changes::AddVoterIds(BTreeSet::new());
             return Some(Plan { record: MembershipChange::Finish, changes, node: 0 });
@@ -92,7 +92,7 @@ impl Members<'_> {
     }
 
     /// Plans the promotion of a learner that has been caught up for `promote_after`.
-    fn ripe(&self, standing: &Standing, caught_up: &CaughtUp) -> Option<Plan> {
+    fn ripe(&self, standing: &MembershipContext, caught_up: &CaughtUp) -> Option<Plan> {
         if !self.state.config.auto_promote {
             return None;
         }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::change::Members;
 use super::message::{self, answer_from_wire};
-use super::order::{Announced, Answer, Order, Request};
+use super::request::{Announcement, ChangeResult, Operation, Request};
 use crate::membership::{MembershipChanged, MembershipError};
 use crate::node::find_leader::{FindLeader, LeaderFinder};
 
@@ -27,9 +27,9 @@ pub(crate) trait HasMembers: Send + Sync {
 }
 
 /// Routes requests to the leader. Shares ownership of the node, because a change can outlive its caller.
-pub(crate) struct Orders(pub(crate) Arc<dyn HasMembers>);
+pub(crate) struct MembershipRouter(pub(crate) Arc<dyn HasMembers>);
 
-impl Orders {
+impl MembershipRouter {
     /// Executes a request locally if this node is the leader, or else forwards it to the leader.
     pub(crate) async fn change_members(
         &self,
@@ -39,11 +39,11 @@ impl Orders {
         let deadline = Instant::now() + timeout;
         loop {
             let nothing = match self.try_change(&request, deadline).await {
-                Answer::Changed(changed) => return Ok(changed),
-                Answer::Refused(refusal) => return Err(MembershipError::Refused(refusal)),
-                Answer::Unknown(reason) => return Err(MembershipError::Unknown(reason)),
-                Answer::NotLeader(_) => "the target node is no longer the leader".to_owned(),
-                Answer::Nothing(reason) => reason,
+                ChangeResult::Changed(changed) => return Ok(changed),
+                ChangeResult::Refused(refusal) => return Err(MembershipError::Refused(refusal)),
+                ChangeResult::Unknown(reason) => return Err(MembershipError::Unknown(reason)),
+                ChangeResult::NotLeader(_) => "the target node is no longer the leader".to_owned(),
+                ChangeResult::Nothing(reason) => reason,
             };
             if Instant::now() + RETRY_PAUSE >= deadline {
                 return Err(MembershipError::Unavailable(nothing));
@@ -52,13 +52,13 @@ impl Orders {
         }
     }
 
-    async fn try_change(&self, request: &Request, deadline: Instant) -> Answer {
+    async fn try_change(&self, request: &Request, deadline: Instant) -> ChangeResult {
         let core = self.0.members().core;
         let finder = LeaderFinder { raft: core.raft.clone(), peers: core.peers.clone() };
         let peer = match finder.find() {
             Ok(None) => return self.change_here(request.clone(), deadline).await,
             Ok(Some(peer)) => peer,
-            Err(reason) => return Answer::Nothing(reason),
+            Err(reason) => return ChangeResult::Nothing(reason),
         };
         let timeout = deadline.saturating_duration_since(Instant::now());
         let ask = async {
@@ -71,10 +71,14 @@ impl Orders {
             // Admission rejects a call before the request is read. After any other failure, the request
             // may have been executed.
             Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {
-                Answer::Nothing(status.message().to_owned())
+                ChangeResult::Nothing(status.message().to_owned())
             }
-            Ok(Err(status)) => Answer::Unknown(format!("the leader's response was lost: {status}")),
-            Err(_) => Answer::Unknown("timed out waiting for the leader's response".to_owned()),
+            Ok(Err(status)) => {
+                ChangeResult::Unknown(format!("the leader's response was lost: {status}"))
+            }
+            Err(_) => {
+                ChangeResult::Unknown("timed out waiting for the leader's response".to_owned())
+            }
         }
     }
 
@@ -86,7 +90,7 @@ impl Orders {
     ) -> Result<proto::MembershipResponse, String> {
         let timeout = Duration::from_millis(message.timeout_ms).min(ORDER_TIMEOUT_MAX);
         let request = message::from_wire(message)?;
-        if let Order::Announce(announced) = &request.order {
+        if let Operation::Announce(announced) = &request.order {
             if announced.node_id != from {
                 return Err("a node may only announce itself".to_owned());
             }
@@ -101,7 +105,7 @@ impl Orders {
     /// Forwards a new node's join request to the leader.
     pub(crate) async fn join_here(
         &self,
-        joins: Announced,
+        joins: Announcement,
         source: String,
     ) -> proto::MembershipResponse {
         let actor = Actor {
@@ -110,25 +114,25 @@ impl Orders {
             request_id: String::new(),
             method: None,
         };
-        let request = Request { order: Order::Join(joins), actor, expected: None };
+        let request = Request { order: Operation::Join(joins), actor, expected: None };
         let answer = match self.change_members(request, JOIN_TIMEOUT).await {
-            Ok(changed) => Answer::Changed(changed),
-            Err(MembershipError::Refused(refusal)) => Answer::Refused(refusal),
-            Err(MembershipError::Unavailable(reason)) => Answer::Nothing(reason),
-            Err(MembershipError::Unknown(reason)) => Answer::Unknown(reason),
+            Ok(changed) => ChangeResult::Changed(changed),
+            Err(MembershipError::Refused(refusal)) => ChangeResult::Refused(refusal),
+            Err(MembershipError::Unavailable(reason)) => ChangeResult::Nothing(reason),
+            Err(MembershipError::Unknown(reason)) => ChangeResult::Unknown(reason),
         };
         message::answer_to_wire(answer)
     }
 
     /// Executes a request if this node is the leader. Continues even if the caller goes away.
-    pub(super) async fn change_here(&self, request: Request, deadline: Instant) -> Answer {
+    pub(super) async fn change_here(&self, request: Request, deadline: Instant) -> ChangeResult {
         let node = self.0.clone();
         let changing =
             tokio::spawn(async move { node.members().change_alone(request, deadline).await });
         match changing.await {
-            Ok(Ok(changed)) => Answer::Changed(changed),
+            Ok(Ok(changed)) => ChangeResult::Changed(changed),
             Ok(Err(answer)) => answer,
-            Err(error) => Answer::Unknown(format!("the change was aborted: {error}")),
+            Err(error) => ChangeResult::Unknown(format!("the change was aborted: {error}")),
         }
     }
 }

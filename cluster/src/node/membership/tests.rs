@@ -9,7 +9,7 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::AuditAction;
 use tempfile::TempDir;
 
-use super::change::{Standing, record_of};
+use super::change::{MembershipContext, record_of};
 use super::route::HasMembers;
 use crate::config::{ClusterConfig, Timing, WriteLimits};
 use crate::handle::Leadership;
@@ -85,7 +85,7 @@ impl Three {
     }
 
     /// Returns the leader's membership context, once its membership is committed.
-    async fn standing(&self, leader: usize) -> Standing {
+    async fn standing(&self, leader: usize) -> MembershipContext {
         let end = Instant::now() + PATIENCE;
         loop {
             match self.node(leader).parts.members().standing().await {

@@ -8,7 +8,7 @@ use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
-use super::rounds::Question;
+use super::rounds::ReadIndexSource;
 use super::voters::{Confirmed, Voters};
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, planted};
@@ -16,21 +16,21 @@ use crate::node::core::Raft;
 use crate::raft::Vote;
 use crate::status::Leadership;
 use crate::store::Store;
-use crate::transport::commits::Told;
+use crate::transport::commits::SentCommitIndex;
 use crate::transport::peers::Peers;
 
 /// How long to wait for the voters before falling back to openraft's confirmation, which takes a heartbeat.
 const PATIENCE: Duration = Duration::from_millis(50);
 
 /// The parts of a node from which a leader derives its term and read index.
-pub(crate) struct Standing {
+pub(crate) struct LeaderState {
     pub(crate) node_id: u64,
     pub(crate) raft: Raft,
     pub(crate) store: Store,
     pub(crate) peers: Arc<Peers>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     /// The highest commit index that this node has sent to followers.
-    pub(crate) told: Told,
+    pub(crate) told: SentCommitIndex,
 }
 
 /// The term and read index of a leader that has applied an entry from its own term and hasn't voted for
@@ -51,7 +51,7 @@ impl Position {
     }
 }
 
-impl Standing {
+impl LeaderState {
     /// This node's latest vote, including one that is still being persisted.
     pub(super) fn vote(&self) -> Option<Vote> {
         self.store.promised_vote()
@@ -107,17 +107,17 @@ impl Standing {
 
 /// Confirms this node's leadership with a quorum.
 pub(super) struct Confirm {
-    standing: Arc<Standing>,
+    standing: Arc<LeaderState>,
     voters: Voters,
 }
 
 impl Confirm {
-    pub(super) fn new(standing: Arc<Standing>) -> Self {
+    pub(super) fn new(standing: Arc<LeaderState>) -> Self {
         Self { voters: Voters::new(standing.peers.clone()), standing }
     }
 
     /// Queries the other voters until a quorum has confirmed. Returns `None` if this node isn't the leader.
-    async fn by_votes(standing: &Standing, voters: &mut Voters) -> Option<u64> {
+    async fn by_votes(standing: &LeaderState, voters: &mut Voters) -> Option<u64> {
         let position = standing.position()?;
         let mut confirmed = BTreeSet::from([standing.node_id]);
         if standing.is_quorum(&confirmed) {
@@ -136,7 +136,7 @@ impl Confirm {
     }
 }
 
-impl Question for Confirm {
+impl ReadIndexSource for Confirm {
     async fn ask(&mut self) -> Result<u64, String> {
         let Self { standing, voters } = self;
         let by_votes = tokio::time::timeout(PATIENCE, Self::by_votes(standing, voters));

@@ -9,16 +9,16 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::leader::Standing;
-use super::rounds::{Question, ROUND_TIMEOUT, Rounds};
+use super::leader::LeaderState;
+use super::rounds::{ROUND_TIMEOUT, ReadIndexSource, Rounds};
 use crate::node::find_leader::FindLeader;
 use crate::transport::peers::Peer;
 use crate::wire::stored::vote_to_stored;
 
 /// Requests the read index from the current leader, which may be this node.
-pub(super) struct Ask<L> {
+pub(super) struct ReadIndexClient<L> {
     leader: L,
-    standing: Arc<Standing>,
+    standing: Arc<LeaderState>,
     /// The rounds that confirm the read index while this node is the leader.
     here: Rounds,
     stream: Option<Stream>,
@@ -31,8 +31,8 @@ struct Stream {
     answers: Streaming<proto::ReadAnswer>,
 }
 
-impl<L> Ask<L> {
-    pub(super) fn new(leader: L, standing: Arc<Standing>, here: Rounds) -> Self {
+impl<L> ReadIndexClient<L> {
+    pub(super) fn new(leader: L, standing: Arc<LeaderState>, here: Rounds) -> Self {
         Self { leader, standing, here, stream: None, number: 0 }
     }
 
@@ -66,7 +66,7 @@ impl<L> Ask<L> {
     }
 }
 
-impl<L: FindLeader> Question for Ask<L> {
+impl<L: FindLeader> ReadIndexSource for ReadIndexClient<L> {
     async fn ask(&mut self) -> Result<u64, String> {
         let Some(leader) = self.leader.find()? else {
             return self.here.index(Instant::now() + ROUND_TIMEOUT).await;

@@ -34,25 +34,26 @@ use tokio::time::Instant;
 use super::find_leader::FindLeader;
 use crate::wire::stored::vote_from_stored;
 use leader::Confirm;
-use leaders_stream::Ask;
+use leaders_stream::ReadIndexClient;
 use rounds::{ROUND_TIMEOUT, Rounds};
 
-pub(crate) use leader::Standing;
+pub(crate) use leader::LeaderState;
 
 /// Obtains the index for linearizable reads, in rounds that concurrent reads share.
 #[derive(Clone)]
 pub(crate) struct ReadRounds {
     reads: Rounds,
     confirmations: Rounds,
-    standing: Arc<Standing>,
+    standing: Arc<LeaderState>,
 }
 
 impl ReadRounds {
     /// Starts the rounds, which stop when all clones are dropped.
-    pub(crate) fn start(standing: Standing, leader: impl FindLeader) -> Self {
+    pub(crate) fn start(standing: LeaderState, leader: impl FindLeader) -> Self {
         let standing = Arc::new(standing);
         let confirmations = Rounds::start(Confirm::new(standing.clone()));
-        let reads = Rounds::start(Ask::new(leader, standing.clone(), confirmations.clone()));
+        let reads =
+            Rounds::start(ReadIndexClient::new(leader, standing.clone(), confirmations.clone()));
         Self { reads, confirmations, standing }
     }
 

@@ -14,7 +14,7 @@ pub(super) const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
 type Answer = oneshot::Sender<Result<u64, String>>;
 
 /// The source of a round's read index.
-pub(super) trait Question: Send + 'static {
+pub(super) trait ReadIndexSource: Send + 'static {
     /// Requests an index that contains every write acknowledged before this call. The future is
     /// dropped after [`ROUND_TIMEOUT`].
     fn ask(&mut self) -> impl Future<Output = Result<u64, String>> + Send;
@@ -29,7 +29,7 @@ pub(super) struct Rounds {
 
 impl Rounds {
     /// Starts the rounds, which stop when all clones are dropped.
-    pub(super) fn start(mut question: impl Question) -> Self {
+    pub(super) fn start(mut question: impl ReadIndexSource) -> Self {
         let (sender, mut waiting) = mpsc::channel::<Answer>(READS_MAX);
         tokio::spawn(async move {
             let mut batch = Vec::new();
@@ -67,7 +67,7 @@ mod tests {
     use tokio::sync::{Semaphore, watch};
     use tokio::time::Instant;
 
-    use super::{Question, Rounds};
+    use super::{ReadIndexSource, Rounds};
 
     /// Responds with the request's sequence number, once the test permits.
     struct Numbered {
@@ -75,7 +75,7 @@ mod tests {
         asked: watch::Sender<u64>,
     }
 
-    impl Question for Numbered {
+    impl ReadIndexSource for Numbered {
         async fn ask(&mut self) -> Result<u64, String> {
             self.asked.send_modify(|asked| *asked += 1);
             self.answers.acquire().await.unwrap().forget();

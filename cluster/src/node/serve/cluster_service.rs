@@ -7,7 +7,7 @@ use peat_gateway_proto::cluster::cluster_server::Cluster;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::proposals::{self, ProposalAnswers};
-use super::questions::{self, Answers};
+use super::read_index::{self, Answers};
 use crate::blocking::blocking;
 use crate::node::membership::message;
 use crate::node::parts::Parts;
@@ -15,7 +15,7 @@ use crate::node::watching::consistency;
 use crate::node::write::streams::ProposalStreams;
 use crate::node::{raise, status};
 use crate::transport::admission::{Admission, out_of_service};
-use crate::transport::promises::promise_to_stored;
+use crate::transport::peer_acks::promise_to_stored;
 use crate::transport::token::{TokenKey, proves};
 use crate::wire::stored::member_to_stored;
 use crate::wire::versions::versions_to_wire;
@@ -100,7 +100,7 @@ impl Cluster for ClusterService {
         request: Request<Streaming<proto::ReadQuestion>>,
     ) -> Result<Response<Self::ReadIndexesStream>, Status> {
         let from = self.admission.check(request.metadata())?;
-        let answers = questions::read_indexes(self.parts.clone(), from, request.into_inner());
+        let answers = read_index::read_indexes(self.parts.clone(), from, request.into_inner());
         Ok(Response::new(answers))
     }
 
@@ -111,7 +111,7 @@ impl Cluster for ClusterService {
         request: Request<Streaming<proto::ConfirmQuestion>>,
     ) -> Result<Response<Self::ConfirmStream>, Status> {
         self.admission.check(request.metadata())?;
-        Ok(Response::new(questions::confirm(self.parts.clone(), request.into_inner())))
+        Ok(Response::new(read_index::confirm(self.parts.clone(), request.into_inner())))
     }
 
     async fn status(

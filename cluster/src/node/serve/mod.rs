@@ -2,8 +2,8 @@
 
 mod cluster_service;
 mod proposals;
-mod questions;
 mod raft_service;
+mod read_index;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -15,7 +15,7 @@ use crate::node::core::disk::ConfirmedDisk;
 use crate::node::early_election::LostLeader;
 use crate::raft::TypeConfig;
 use crate::store::{Machine, Store};
-use crate::transport::promises::Promises;
+use crate::transport::peer_acks::PeerAcks;
 use crate::transport::{admission, snapshot};
 use crate::wire::rpc;
 use crate::wire::stored::InvalidMessage;
@@ -26,7 +26,7 @@ pub(crate) struct RaftService {
     pub(crate) store: Store,
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) lost_leader: LostLeader,
-    pub(crate) promises: Promises,
+    pub(crate) promises: PeerAcks,
     /// Calls wait until the other nodes have confirmed this node's disk.
     pub(crate) disk: ConfirmedDisk,
 }

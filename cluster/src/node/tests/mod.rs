@@ -4,8 +4,8 @@
 mod behind;
 mod clock;
 mod data;
-mod ended;
 mod handover;
+mod shutdown;
 mod space;
 mod stall;
 

@@ -23,15 +23,15 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
-use super::damage::take_out_of_service;
+use super::corruption::take_out_of_service;
 use crate::blocking::blocking;
 use crate::node::core::SharedCore;
-use crate::node::core::disk::{ConfirmedDisk, Standing};
+use crate::node::core::disk::{ConfirmedDisk, DiskConfirmation};
 use crate::node::departure::Exit;
 use crate::node::readiness::Readiness;
-use crate::raft::{Member, Promise};
-use crate::store::PromisesFile;
-use crate::transport::promises::Promises;
+use crate::raft::{Member, PersistedAck};
+use crate::store::PeerAcksFile;
+use crate::transport::peer_acks::PeerAcks;
 use crate::wire::stored::log_id_from_stored;
 
 /// How long startup waits for an unresponsive member.
@@ -46,13 +46,13 @@ const LATER_PAUSE: Duration = Duration::from_secs(10);
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One member's response.
-enum Answer {
+enum ConfirmationResponse {
     /// No response; the member may be down.
     Silence,
     /// The member has recorded nothing that is missing from this node's disk.
     Confirms,
     /// The member has recorded a vote or ack that is missing from this node's disk.
-    Knows(Promise),
+    Knows(PersistedAck),
 }
 
 /// Lists the unresponsive members that a node with a copied data directory is waiting for.
@@ -67,7 +67,7 @@ fn describe(silent: &[&Member]) -> String {
 }
 
 /// This node's disk was rolled back.
-struct SetBack;
+struct RolledBack;
 
 /// Confirms this node's disk with the other members.
 pub(crate) struct Confirmation<'a> {
@@ -105,7 +105,7 @@ impl Confirmation<'_> {
             tokio::time::sleep(ROUND_PAUSE).await;
         }
         self.readiness.waits_for(None);
-        self.core.disk.set(Standing::Confirmed);
+        self.core.disk.set(DiskConfirmation::Confirmed);
         self.core.mind_campaigns();
         loop {
             tokio::time::sleep(LATER_PAUSE).await;
@@ -133,30 +133,30 @@ impl Confirmation<'_> {
         &self,
         members: &[&(u64, Member)],
         confirmed_by: &mut BTreeSet<u64>,
-    ) -> Result<(), SetBack> {
+    ) -> Result<(), RolledBack> {
         let asked = members.iter().map(|(node, member)| async move {
             let asking = self.what_was_promised(*node, member);
             let answer = tokio::time::timeout(ANSWER_TIMEOUT, asking).await;
-            (*node, member, answer.unwrap_or(Answer::Silence))
+            (*node, member, answer.unwrap_or(ConfirmationResponse::Silence))
         });
         for (node, member, answer) in join_all(asked).await {
             match answer {
-                Answer::Silence => {}
-                Answer::Confirms => {
+                ConfirmationResponse::Silence => {}
+                ConfirmationResponse::Confirms => {
                     confirmed_by.insert(node);
                 }
-                Answer::Knows(promise) => {
-                    self.core.disk.set(Standing::SetBack);
+                ConfirmationResponse::Knows(promise) => {
+                    self.core.disk.set(DiskConfirmation::SetBack);
                     let what = self.set_back(&promise, member);
                     take_out_of_service(self.core, what).await;
-                    return Err(SetBack);
+                    return Err(RolledBack);
                 }
             }
         }
         Ok(())
     }
 
-    async fn what_was_promised(&self, node: u64, member: &Member) -> Answer {
+    async fn what_was_promised(&self, node: u64, member: &Member) -> ConfirmationResponse {
         let peer = self.core.peers.peer(node, &member.peer_address);
         let asking = async {
             let question = peer.request(proto::PromisedRequest {})?;
@@ -168,25 +168,25 @@ impl Confirmation<'_> {
             Err(status) if status.code() == Code::Unimplemented => None,
             Err(status) => {
                 self.exit.note_removal(self.core, &status).await;
-                return Answer::Silence;
+                return ConfirmationResponse::Silence;
             }
         };
-        let promise = promise.map(|promise| Promise {
+        let promise = promise.map(|promise| PersistedAck {
             term: promise.term,
             acknowledged: promise.acknowledged.as_ref().map(log_id_from_stored),
         });
         // Local state is read after the response, so that it includes votes and acks sent in the meantime.
         match promise {
             Some(promise) if promise.is_forgotten(&self.core.store.promise()) => {
-                Answer::Knows(promise)
+                ConfirmationResponse::Knows(promise)
             }
-            _ => Answer::Confirms,
+            _ => ConfirmationResponse::Confirms,
         }
     }
 
-    fn set_back(&self, promise: &Promise, member: &Member) -> String {
+    fn set_back(&self, promise: &PersistedAck, member: &Member) -> String {
         let here = self.core.store.promise();
-        let entry = |promise: &Promise| promise.acknowledged.map_or(0, |id| id.index);
+        let entry = |promise: &PersistedAck| promise.acknowledged.map_or(0, |id| id.index);
         format!(
             "its disk was rolled back: {} at {} recorded that this node had log entry {} in term {}, but the \
              data directory ends with entry {} in term {}. It is an old copy, or the machine was restored",
@@ -203,8 +203,8 @@ impl Confirmation<'_> {
 /// Persists the other nodes' votes and acks until `shutdown`.
 pub(crate) async fn write(
     disk: &ConfirmedDisk,
-    promises: &Promises,
-    file: PromisesFile,
+    promises: &PeerAcks,
+    file: PeerAcksFile,
     shutdown: CancellationToken,
 ) {
     // A write records the new inode, after which the file no longer looks like a copy. So nothing

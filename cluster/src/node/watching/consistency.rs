@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Response, Status};
 
 use super::checks::Checks;
-use super::damage::take_out_of_service;
+use super::corruption::take_out_of_service;
 use super::scrub::ScrubTrigger;
 use crate::health::AlarmCode;
 use crate::node::core::SharedCore;

@@ -4,7 +4,7 @@ pub(crate) mod checks;
 pub(super) mod clock;
 pub(super) mod confirmation;
 pub(super) mod consistency;
-pub(super) mod damage;
+pub(super) mod corruption;
 pub(super) mod log_bound;
 pub(super) mod scrub;
 pub(super) mod space;

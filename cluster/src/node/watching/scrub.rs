@@ -8,11 +8,11 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::checks::Checks;
-use super::damage::take_out_of_service;
+use super::corruption::take_out_of_service;
 use crate::blocking::blocking;
 use crate::config::StorageLimits;
 use crate::node::core::SharedCore;
-use crate::store::scrub::{Pace, ScrubFailure};
+use crate::store::scrub::{ScrubFailure, ScrubThrottle};
 
 /// Delay before the first pass, or one interval if that is shorter. This promptly detects corruption that
 /// occurred while the node was down, without slowing startup.
@@ -72,7 +72,7 @@ async fn pass(
     let begin = Instant::now();
     let passed = blocking(move || {
         let stop = || stopped.is_cancelled();
-        store.scrub(&mut Pace::new(bytes_per_second, &stop))
+        store.scrub(&mut ScrubThrottle::new(bytes_per_second, &stop))
     });
     match passed.await {
         Ok(Ok(done)) => {

@@ -86,7 +86,7 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
 
 /// Shares this node's write permits among organizations. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct FairPlaces(Arc<Shared>);
+pub(crate) struct FairPermits(Arc<Shared>);
 
 struct Shared {
     limits: WriteLimits,
@@ -123,17 +123,17 @@ struct State {
 struct Queue {
     under_way: usize,
     /// A canceled caller's closed sender stays here until its turn.
-    waiting: VecDeque<oneshot::Sender<Place>>,
+    waiting: VecDeque<oneshot::Sender<WritePermit>>,
     has_turn: bool,
 }
 
 /// A write permit, which passes to the next waiting write when dropped.
-pub(crate) struct Place {
+pub(crate) struct WritePermit {
     /// `None` if the permit was reclaimed because its receiver had been dropped.
-    holder: Option<(FairPlaces, Key)>,
+    holder: Option<(FairPermits, Key)>,
 }
 
-impl Drop for Place {
+impl Drop for WritePermit {
     fn drop(&mut self) {
         if let Some((places, key)) = self.holder.take() {
             places.release(&key);
@@ -141,7 +141,7 @@ impl Drop for Place {
     }
 }
 
-impl FairPlaces {
+impl FairPermits {
     pub(crate) fn new(limits: WriteLimits) -> Self {
         Self(Arc::new(Shared { limits, state: Mutex::default() }))
     }
@@ -150,10 +150,14 @@ impl FairPlaces {
     ///
     /// # Errors
     /// `OverShare` or `Overloaded`. The write had no effect.
-    pub(crate) async fn enter(&self, org: Key, deadline: Instant) -> Result<Place, ProposeError> {
+    pub(crate) async fn enter(
+        &self,
+        org: Key,
+        deadline: Instant,
+    ) -> Result<WritePermit, ProposeError> {
         let turn = match self.ask(org)? {
-            Asked::Place(place) => return Ok(place),
-            Asked::Turn(turn) => turn,
+            PermitRequest::Place(place) => return Ok(place),
+            PermitRequest::Turn(turn) => turn,
         };
         match tokio::time::timeout_at(deadline, turn).await {
             Ok(Ok(place)) => Ok(place),
@@ -186,7 +190,7 @@ impl FairPlaces {
         }
     }
 
-    fn ask(&self, key: Key) -> Result<Asked, ProposeError> {
+    fn ask(&self, key: Key) -> Result<PermitRequest, ProposeError> {
         let limits = self.0.limits;
         let mut state = self.lock();
         let State { counts, queues, turns } = &mut *state;
@@ -198,7 +202,7 @@ impl FairPlaces {
         {
             queue.under_way += 1;
             counts.under_way += 1;
-            return Ok(Asked::Place(self.place(key)));
+            return Ok(PermitRequest::Place(self.place(key)));
         }
         let limit = limits.waiting_per_organization_max;
         if queue.waiting.len() >= limit {
@@ -220,11 +224,11 @@ impl FairPlaces {
             turns.push_back(key);
         }
         self.fill(&mut state);
-        Ok(Asked::Turn(turn))
+        Ok(PermitRequest::Turn(turn))
     }
 
-    fn place(&self, key: Key) -> Place {
-        Place { holder: Some((self.clone(), key)) }
+    fn place(&self, key: Key) -> WritePermit {
+        WritePermit { holder: Some((self.clone(), key)) }
     }
 
     fn release(&self, key: &Key) {
@@ -279,9 +283,9 @@ impl FairPlaces {
     }
 }
 
-enum Asked {
-    Place(Place),
-    Turn(oneshot::Receiver<Place>),
+enum PermitRequest {
+    Place(WritePermit),
+    Turn(oneshot::Receiver<WritePermit>),
 }
 
 fn forget_idle(queues: &mut HashMap<Key, Queue>, key: Key) {
@@ -313,29 +317,29 @@ mod tests {
     }
 
     /// Requests a permit, and queues if none is free.
-    fn ask(places: &FairPlaces, name: &str) -> Result<Asked, ProposeError> {
+    fn ask(places: &FairPermits, name: &str) -> Result<PermitRequest, ProposeError> {
         places.ask(org(name))
     }
 
-    fn given(places: &FairPlaces, name: &str) -> Place {
+    fn given(places: &FairPermits, name: &str) -> WritePermit {
         match ask(places, name) {
-            Ok(Asked::Place(place)) => place,
-            Ok(Asked::Turn(_)) => panic!("{name} has to wait"),
+            Ok(PermitRequest::Place(place)) => place,
+            Ok(PermitRequest::Turn(_)) => panic!("{name} has to wait"),
             Err(error) => panic!("{error}"),
         }
     }
 
-    fn waiting(places: &FairPlaces, name: &str) -> oneshot::Receiver<Place> {
+    fn waiting(places: &FairPermits, name: &str) -> oneshot::Receiver<WritePermit> {
         match ask(places, name) {
-            Ok(Asked::Turn(turn)) => turn,
-            Ok(Asked::Place(_)) => panic!("{name} got a permit immediately"),
+            Ok(PermitRequest::Turn(turn)) => turn,
+            Ok(PermitRequest::Place(_)) => panic!("{name} got a permit immediately"),
             Err(error) => panic!("{error}"),
         }
     }
 
     #[test]
     fn burst_from_one_organization_leaves_permits_for_the_others() {
-        let places = FairPlaces::new(limits());
+        let places = FairPermits::new(limits());
         let b = given(&places, "b");
         let flood: Vec<_> = (0..6).map(|_| given(&places, "a")).collect();
         let queued: Vec<_> = (0..20).map(|_| waiting(&places, "a")).collect();
@@ -349,7 +353,7 @@ mod tests {
 
     #[test]
     fn as_many_organizations_as_permits_never_wait() {
-        let places = FairPlaces::new(WriteLimits::default());
+        let places = FairPermits::new(WriteLimits::default());
         for _ in 0..100 {
             let held: Vec<_> = (0..256).map(|n| given(&places, &format!("org-{n}"))).collect();
             assert_eq!(places.counts().under_way, held.len() as u64);
@@ -359,7 +363,7 @@ mod tests {
 
     #[test]
     fn sole_writer_holds_all_permits_and_a_new_writer_gets_the_next_one() {
-        let places = FairPlaces::new(limits());
+        let places = FairPermits::new(limits());
         let mut flood: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
         let mut queued: Vec<_> = (0..5).map(|_| waiting(&places, "a")).collect();
         let mut newcomer = waiting(&places, "b");
@@ -377,7 +381,7 @@ mod tests {
 
     #[test]
     fn organizations_take_turns_regardless_of_wait_time() {
-        let places = FairPlaces::new(limits());
+        let places = FairPermits::new(limits());
         let mut held = vec![given(&places, "x"), given(&places, "y")];
         held.splice(0..0, (0..6).map(|_| given(&places, "a")));
         let mut a: VecDeque<_> = (0..10).map(|_| waiting(&places, "a")).collect();
@@ -401,7 +405,7 @@ mod tests {
 
     #[test]
     fn canceled_caller_neither_delays_the_next_nor_leaks_a_permit() {
-        let places = FairPlaces::new(limits());
+        let places = FairPermits::new(limits());
         let mut held: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
         let gone: Vec<_> = (0..5).map(|_| waiting(&places, "a")).collect();
         let mut last = waiting(&places, "a");
@@ -428,7 +432,7 @@ mod tests {
             state ^= state << 17;
             state % below
         };
-        let places = FairPlaces::new(limits());
+        let places = FairPermits::new(limits());
         let (mut held, mut turns) = (Vec::new(), Vec::new());
         for _ in 0..20_000 {
             let before: HashMap<Key, usize> = {
@@ -437,13 +441,13 @@ mod tests {
             };
             match random(3) {
                 0 => match ask(&places, ["a", "b", "c", "d"][random(4) as usize]) {
-                    Ok(Asked::Place(place)) => held.push(place),
-                    Ok(Asked::Turn(turn)) => turns.push(turn),
+                    Ok(PermitRequest::Place(place)) => held.push(place),
+                    Ok(PermitRequest::Turn(turn)) => turns.push(turn),
                     Err(_) => {}
                 },
                 1 if !held.is_empty() => drop(held.swap_remove(random(held.len() as u64) as usize)),
                 _ if !turns.is_empty() => {
-                    let mut turn: oneshot::Receiver<Place> =
+                    let mut turn: oneshot::Receiver<WritePermit> =
                         turns.swap_remove(random(turns.len() as u64) as usize);
                     match turn.try_recv() {
                         Ok(place) => held.push(place),
@@ -478,7 +482,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn write_that_waits_too_long_is_rejected_and_frees_its_turn() {
-        let places = FairPlaces::new(limits());
+        let places = FairPermits::new(limits());
         let _held: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
         let deadline = Instant::now() + Duration::from_secs(1);
         let refused = places.enter(org("a"), deadline).await;

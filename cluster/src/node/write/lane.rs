@@ -63,13 +63,13 @@ impl Waiting {
     ///
     /// # Errors
     /// Raft has shut down. The responder is dropped, which notifies the caller.
-    async fn hand_over(self, raft: &Raft, time_ms: u64) -> Result<(), Ended> {
+    async fn hand_over(self, raft: &Raft, time_ms: u64) -> Result<(), RaftStopped> {
         let data = LogCommand { time_ms, envelope: self.envelope };
         let mut write = raft.write(data).responder(self.responder);
         if let Some(leader) = self.leader {
             write = write.with_leader(leader);
         }
-        write.await.map_err(|_| Ended)
+        write.await.map_err(|_| RaftStopped)
     }
 
     /// Rejects a command without submitting it to Raft, so it has no effect. The caller supplies the reason.
@@ -81,7 +81,7 @@ impl Waiting {
 }
 
 /// Raft has shut down on this node.
-struct Ended;
+struct RaftStopped;
 
 /// No effect: no quorum has acknowledged this leader recently.
 struct NoQuorum;

@@ -27,7 +27,7 @@ use crate::config::WriteLimits;
 use crate::error::ProposeError;
 use crate::health::AlarmCode;
 use crate::request::Committed;
-use fairness::{FairPlaces, WriteCounts, organization};
+use fairness::{FairPermits, WriteCounts, organization};
 use forward::Forwarder;
 use lane::{Attempt, ProposalLane};
 
@@ -41,7 +41,7 @@ const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct WriteQueues {
     lane: ProposalLane,
     forwarder: Forwarder,
-    places: FairPlaces,
+    places: FairPermits,
     pub(crate) apply_lag_max: u64,
     leader_proposals: Semaphore,
 }
@@ -56,7 +56,7 @@ impl WriteQueues {
         Self {
             lane: ProposalLane::open(raft.clone(), clocks.clone()),
             forwarder: Forwarder::new(raft.clone(), shutdown.clone()),
-            places: FairPlaces::new(limits),
+            places: FairPermits::new(limits),
             apply_lag_max: limits.apply_lag_max,
             leader_proposals: Semaphore::new(LEADER_PROPOSALS_MAX),
         }

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Invariant;
-use crate::simulation::history::{Answer, Ask, History};
-use crate::simulation::observe::{Meaning, Seen};
+use crate::simulation::history::{ClientRequest, ClientResponse, History};
+use crate::simulation::observe::{ClusterObservation, EntryEffect};
 
 #[derive(Default)]
 pub(super) struct Acknowledged {
@@ -22,10 +22,10 @@ impl Invariant for Acknowledged {
         "acknowledged writes"
     }
 
-    fn check(&mut self, seen: &Seen, history: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String> {
         let known_end = seen.known_end;
         for (index, committed) in seen.committed.range(self.end..known_end) {
-            if let Meaning::Write { value, .. } = &committed.meaning {
+            if let EntryEffect::Write { value, .. } = &committed.meaning {
                 self.committed.entry(value.clone()).or_insert(*index);
                 self.check_denied(value)?;
             }
@@ -33,11 +33,11 @@ impl Invariant for Acknowledged {
         self.end = known_end;
         for number in &history.answered {
             let operation = &history.operations[number];
-            let Ask::Write { register, value, .. } = &operation.ask else { continue };
+            let ClientRequest::Write { register, value, .. } = &operation.ask else { continue };
             match &operation.answer {
-                Some(Answer::Written { index, .. }) => {
+                Some(ClientResponse::Written { index, .. }) => {
                     let there = seen.committed.get(index).map(|committed| &committed.meaning);
-                    if !matches!(there, Some(Meaning::Write { value: found, .. }) if found == value)
+                    if !matches!(there, Some(EntryEffect::Write { value: found, .. }) if found == value)
                     {
                         return Err(format!(
                             "{value} of register {register} was acknowledged at index {index}, \
@@ -52,7 +52,7 @@ impl Invariant for Acknowledged {
                         ));
                     }
                 }
-                Some(Answer::Nothing(_)) => {
+                Some(ClientResponse::Nothing(_)) => {
                     self.denied.insert(value.clone());
                     self.check_denied(value)?;
                 }

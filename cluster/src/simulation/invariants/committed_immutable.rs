@@ -2,7 +2,7 @@
 
 use super::Invariant;
 use crate::simulation::history::History;
-use crate::simulation::observe::Seen;
+use crate::simulation::observe::ClusterObservation;
 
 pub(super) struct CommittedImmutable;
 
@@ -11,7 +11,7 @@ impl Invariant for CommittedImmutable {
         "committed immutable"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         let Some((index, place)) = seen.conflicts.first() else { return Ok(()) };
         let committed = &seen.committed[index];
         Err(format!(

@@ -7,7 +7,7 @@ use openraft::ServerState;
 
 use super::Invariant;
 use crate::simulation::history::History;
-use crate::simulation::observe::{NodeSeen, Seen};
+use crate::simulation::observe::{ClusterObservation, NodeObservation};
 
 #[derive(Default)]
 pub(super) struct CommittedOnQuorum {
@@ -22,7 +22,7 @@ impl Invariant for CommittedOnQuorum {
         "committed on quorum"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
             let before = self.voters.insert(node.place, node.voters.clone());
             let (Some(ServerState::Leader), Some(committed)) = (node.state, node.committed) else {
@@ -59,7 +59,7 @@ impl Invariant for CommittedOnQuorum {
 /// A node that stopped since the last observation may have received the entry in the meantime, so this
 /// checks its disk. A log that ends with an entry of the same term contains all earlier entries from that
 /// term's leader.
-fn has_on_disk(node: &NodeSeen, index: u64, term: u64) -> bool {
+fn has_on_disk(node: &NodeObservation, index: u64, term: u64) -> bool {
     let same_term = node.durable.is_some_and(|durable| durable.leader_id.term == term);
     node.is_durable(index) && (same_term || node.holds(index, term))
 }

@@ -6,7 +6,7 @@ use openraft::ServerState;
 
 use super::Invariant;
 use crate::simulation::history::History;
-use crate::simulation::observe::Seen;
+use crate::simulation::observe::ClusterObservation;
 
 #[derive(Default)]
 pub(super) struct ElectionSafety {
@@ -21,7 +21,7 @@ impl Invariant for ElectionSafety {
         "election safety"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
             let own = (node.state == Some(ServerState::Leader)).then_some(node.node_id);
             if let Some(leader) = own.or(node.leader) {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::Invariant;
-use crate::simulation::history::{Ask, History};
-use crate::simulation::observe::{Meaning, Seen};
+use crate::simulation::history::{ClientRequest, History};
+use crate::simulation::observe::{ClusterObservation, EntryEffect};
 
 #[derive(Default)]
 pub(super) struct ExactlyOnce {
@@ -22,15 +22,15 @@ impl Invariant for ExactlyOnce {
         "exactly once"
     }
 
-    fn check(&mut self, seen: &Seen, history: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String> {
         for (number, operation) in history.operations.range(self.next..) {
-            if let Ask::Write { value, retries: true, .. } = &operation.ask {
+            if let ClientRequest::Write { value, retries: true, .. } = &operation.ask {
                 self.retried.insert(value.clone());
             }
             self.next = number + 1;
         }
         for (index, committed) in seen.committed.range(self.end..seen.known_end) {
-            if let Meaning::Write { value, .. } = &committed.meaning
+            if let EntryEffect::Write { value, .. } = &committed.meaning
                 && !self.values.insert(value.clone())
                 && !self.retried.contains(value)
             {

@@ -6,7 +6,7 @@ use openraft::ServerState;
 
 use super::Invariant;
 use crate::simulation::history::History;
-use crate::simulation::observe::Seen;
+use crate::simulation::observe::ClusterObservation;
 
 #[derive(Default)]
 pub(super) struct LeaderCompleteness {
@@ -19,7 +19,7 @@ impl Invariant for LeaderCompleteness {
         "leader completeness"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running().filter(|node| node.state == Some(ServerState::Leader)) {
             if !self.looked_at.insert(node.term) {
                 continue;

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Invariant;
-use crate::simulation::history::{Answer, Ask, History};
+use crate::simulation::history::{ClientRequest, ClientResponse, History};
 use crate::simulation::names::register;
-use crate::simulation::observe::{Meaning, Seen};
+use crate::simulation::observe::{ClusterObservation, EntryEffect};
 
 #[derive(Default)]
 pub(super) struct Linearizable {
@@ -26,17 +26,17 @@ impl Invariant for Linearizable {
         "linearizable reads"
     }
 
-    fn check(&mut self, seen: &Seen, history: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String> {
         let known_end = seen.known_end;
         for (index, committed) in seen.committed.range(self.end..known_end) {
             match &committed.meaning {
-                Meaning::Create { register, value } => {
+                EntryEffect::Create { register, value } => {
                     let writes = self.registers.entry(register.clone()).or_default();
                     if writes.is_empty() {
                         writes.insert(*index, value.clone());
                     }
                 }
-                Meaning::Write { register, value } if self.values.insert(value.clone()) => {
+                EntryEffect::Write { register, value } if self.values.insert(value.clone()) => {
                     let writes = self.registers.entry(register.clone()).or_default();
                     writes.insert(*index, value.clone());
                 }
@@ -46,9 +46,11 @@ impl Invariant for Linearizable {
         self.end = known_end;
         for number in &history.answered {
             let operation = &history.operations[number];
-            let Some(Answer::Registers { applied, values }) = &operation.answer else { continue };
+            let Some(ClientResponse::Registers { applied, values }) = &operation.answer else {
+                continue;
+            };
             let demanded = match operation.ask {
-                Ask::ReadStale { min_index } => min_index,
+                ClientRequest::ReadStale { min_index } => min_index,
                 _ => operation.told_before,
             };
             if *applied < demanded {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Invariant;
 use crate::simulation::history::History;
-use crate::simulation::observe::Seen;
+use crate::simulation::observe::ClusterObservation;
 
 #[derive(Default)]
 pub(super) struct LogMatching {
@@ -18,7 +18,7 @@ impl Invariant for LogMatching {
         "log matching"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for (place, index) in &seen.appeared {
             let node = &seen.nodes[*place];
             let Some(entry) = node.log.get(index) else { continue };

@@ -16,7 +16,7 @@ mod state_ordering;
 mod synced_survives;
 
 use super::history::History;
-use super::observe::Seen;
+use super::observe::ClusterObservation;
 
 /// A property that must hold after every step. It may keep state from earlier steps.
 pub(super) trait Invariant {
@@ -27,7 +27,7 @@ pub(super) trait Invariant {
     ///
     /// # Errors
     /// A description of the violation.
-    fn check(&mut self, seen: &Seen, history: &History) -> Result<(), String>;
+    fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String>;
 }
 
 /// An invariant that doesn't hold.
@@ -63,7 +63,7 @@ pub(super) fn all() -> Vec<Box<dyn Invariant>> {
 /// The first invariant that doesn't hold.
 pub(super) fn check(
     invariants: &mut [Box<dyn Invariant>],
-    seen: &Seen,
+    seen: &ClusterObservation,
     history: &History,
 ) -> Result<(), Violation> {
     for invariant in invariants {

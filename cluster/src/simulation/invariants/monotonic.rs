@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Invariant;
 use crate::raft::Vote;
 use crate::simulation::history::History;
-use crate::simulation::observe::{NodeSeen, Seen};
+use crate::simulation::observe::{ClusterObservation, NodeObservation};
 
 #[derive(Default)]
 pub(super) struct Monotonic {
@@ -23,7 +23,7 @@ struct Positions {
 }
 
 impl Positions {
-    fn of(node: &NodeSeen) -> Self {
+    fn of(node: &NodeObservation) -> Self {
         Self {
             starts: node.starts,
             vote: node.vote,
@@ -38,7 +38,7 @@ impl Invariant for Monotonic {
         "monotonic positions"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
             let now = Positions::of(node);
             let Some(before) = self.before.insert(node.node_id, now) else { continue };

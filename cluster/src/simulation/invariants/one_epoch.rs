@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::Invariant;
 use crate::handle::Leadership;
 use crate::simulation::history::History;
-use crate::simulation::observe::{Meaning, Seen};
+use crate::simulation::observe::{ClusterObservation, EntryEffect};
 
 #[derive(Default)]
 pub(super) struct OneEpoch {
@@ -23,10 +23,10 @@ impl Invariant for OneEpoch {
         "one epoch counts"
     }
 
-    fn check(&mut self, seen: &Seen, history: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String> {
         let known_end = seen.known_end;
         for (index, committed) in seen.committed.range(self.end..known_end) {
-            if matches!(committed.meaning, Meaning::Claim) {
+            if matches!(committed.meaning, EntryEffect::Claim) {
                 self.claims.insert(*index);
             }
         }

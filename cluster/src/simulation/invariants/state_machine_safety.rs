@@ -6,7 +6,7 @@ use peat_gateway_state::ids::Hash32;
 
 use super::Invariant;
 use crate::simulation::history::History;
-use crate::simulation::observe::Seen;
+use crate::simulation::observe::ClusterObservation;
 
 #[derive(Default)]
 pub(super) struct StateMachineSafety {
@@ -19,7 +19,7 @@ impl Invariant for StateMachineSafety {
         "state machine safety"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
             let Some(hash) = node.state_hash else { continue };
             let (known, first) = *self.states.entry(node.applied).or_insert((hash, node.place));

@@ -2,7 +2,7 @@
 
 use super::Invariant;
 use crate::simulation::history::History;
-use crate::simulation::observe::Seen;
+use crate::simulation::observe::ClusterObservation;
 
 pub(super) struct StateOrdering;
 
@@ -11,7 +11,7 @@ impl Invariant for StateOrdering {
         "state ordering"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
             let index = |id: Option<crate::raft::LogId>| id.map_or(0, |id| id.index);
             let positions = [

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Invariant;
 use crate::raft::LogId;
 use crate::simulation::history::History;
-use crate::simulation::observe::Seen;
+use crate::simulation::observe::ClusterObservation;
 
 #[derive(Default)]
 pub(super) struct SyncedSurvives {
@@ -19,7 +19,7 @@ impl Invariant for SyncedSurvives {
         "synced entries survive"
     }
 
-    fn check(&mut self, seen: &Seen, _: &History) -> Result<(), String> {
+    fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
             let held = node.durable.filter(|id| node.holds(id.index, id.leader_id.term));
             let before = self.before.insert(node.node_id, (node.starts, held));

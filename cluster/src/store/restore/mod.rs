@@ -5,11 +5,11 @@
 //! * `survivor`: reads a stopped node's data without modifying it.
 
 mod build;
-mod place;
+mod staging;
 mod survivor;
 
 pub(crate) use build::{BuildError, Built, Plan, build, check_empty, new_node_id};
-pub(crate) use place::{Retire, Site, Verb, complete_switch};
+pub(crate) use staging::{RestoreOperation, Retire, StagingDirectory, complete_switch};
 pub(crate) use survivor::{Keep, Survivor};
 
 pub(crate) use super::directory::Directory;

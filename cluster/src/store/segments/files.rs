@@ -5,12 +5,12 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::format::{FRAME_BYTES, Header, Place, Records, put_entry, put_noted, scan};
+use super::format::{FRAME_BYTES, Header, Records, SegmentPosition, put_entry, put_noted, scan};
 use super::rows::{Part, SegmentRows};
 use super::segment::{LogFile, Segment, first_behind, make_file};
 use crate::raft::{Entry, LogId};
 use crate::store::error::StoreError;
-use crate::store::log_facts::{LogEnds, LogFacts};
+use crate::store::log_metadata::{LogBounds, LogMetadata};
 use crate::store::steps::step;
 use crate::wire::entry::encoded_bytes;
 
@@ -46,23 +46,23 @@ pub(super) struct Files {
     pub making: bool,
     /// Whether a file was created whose directory entry isn't synced yet.
     pub made: bool,
-    pub facts: LogFacts,
+    pub facts: LogMetadata,
     pub queue: Vec<Write>,
     pub buffer: Vec<u8>,
 }
 
 impl Files {
-    pub(super) fn ends(&self) -> LogEnds {
+    pub(super) fn ends(&self) -> LogBounds {
         let facts = self.facts;
         let behind = first_behind(facts.purged);
         let last = self.live.back().and_then(|segment| segment.records.last);
         let last = last.filter(|last| last.index >= behind);
         let first = self.live.iter().find_map(Segment::first).filter(|_| last.is_some());
-        LogEnds { facts, first: first.map(|first| first.max(behind)), last }
+        LogBounds { facts, first: first.map(|first| first.max(behind)), last }
     }
 
     /// Records a change to the log's metadata.
-    pub(super) fn note(&mut self, facts: LogFacts) -> Result<(), StoreError> {
+    pub(super) fn note(&mut self, facts: LogMetadata) -> Result<(), StoreError> {
         if self.live.is_empty() {
             let file = self.next_file()?;
             self.facts = facts;
@@ -195,7 +195,7 @@ impl Files {
         self.begin(file, behind, before);
     }
 
-    fn begin(&mut self, file: LogFile, behind: Option<Place>, before: Option<LogId>) {
+    fn begin(&mut self, file: LogFile, behind: Option<SegmentPosition>, before: Option<LogId>) {
         self.newest += 1;
         let header = Header { number: self.newest, behind, before, facts: self.facts };
         self.queue.push(Write { file: file.file.clone(), at: 0, bytes: header.encode() });

@@ -18,7 +18,7 @@
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::raft::{LogId, Vote};
-use crate::store::log_facts::LogFacts;
+use crate::store::log_metadata::LogMetadata;
 use crate::wire::entry::{decode, encode_to};
 use crate::wire::stored::{log_id, vote_from_stored, vote_to_stored};
 use peat_gateway_proto::stored as proto;
@@ -45,7 +45,7 @@ const FACTS: u8 = 2;
 
 /// The position just after a record in another segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct SegmentPosition {
     /// The segment's number.
     pub number: u64,
     /// The offset at which the record ends.
@@ -61,11 +61,11 @@ pub(super) struct Header {
     pub number: u64,
     /// The position in an older segment that this segment follows, or `None` if no older segment is part of
     /// the log.
-    pub behind: Option<Place>,
+    pub behind: Option<SegmentPosition>,
     /// The last entry before this segment.
     pub before: Option<LogId>,
     /// The log's metadata when the segment was started.
-    pub facts: LogFacts,
+    pub facts: LogMetadata,
 }
 
 impl Header {
@@ -107,7 +107,8 @@ impl Header {
             return Err(format!("its layout is {layout}, but this version reads {LAYOUT}"));
         }
         let number = body.get_u64();
-        let place = Place { number: body.get_u64(), end: body.get_u32(), chain: body.get_u32() };
+        let place =
+            SegmentPosition { number: body.get_u64(), end: body.get_u32(), chain: body.get_u32() };
         let behind = (place.number > 0).then_some(place);
         let before = get_id(&mut body);
         Ok(Some(Self { number, behind, before, facts: get_facts(&mut body) }))
@@ -125,7 +126,7 @@ pub(super) fn put_entry(bytes: &mut Vec<u8>, chain: u32, entry: &crate::raft::En
 }
 
 /// Appends a record of the log's metadata, and returns the new chain.
-pub(super) fn put_noted(bytes: &mut Vec<u8>, chain: u32, facts: &LogFacts) -> u32 {
+pub(super) fn put_noted(bytes: &mut Vec<u8>, chain: u32, facts: &LogMetadata) -> u32 {
     put_record(bytes, chain, FACTS, |bytes| {
         let begin = bytes.len();
         put_facts(bytes, facts);
@@ -165,7 +166,7 @@ pub(super) struct Records {
     /// The segment's last entry, or the last entry before a segment that has none.
     pub last: Option<LogId>,
     /// The log's metadata as of the last record.
-    pub facts: LogFacts,
+    pub facts: LogMetadata,
 }
 
 /// Reads the records of a segment that end at or before `limit`, stopping at the first invalid one.
@@ -189,8 +190,8 @@ impl Records {
     }
 
     /// Returns the position after the last record, in the segment with this number.
-    pub(super) fn place(&self, number: u64) -> Place {
-        Place { number, end: self.end, chain: self.chain }
+    pub(super) fn place(&self, number: u64) -> SegmentPosition {
+        SegmentPosition { number, end: self.end, chain: self.chain }
     }
 
     /// Reads the next record. Returns `None` if no intact record continues the chain.
@@ -238,7 +239,7 @@ fn is_whole(bytes: &[u8]) -> bool {
     crc32c::crc32c(body).to_be_bytes() == checksum
 }
 
-fn put_facts(bytes: &mut Vec<u8>, facts: &LogFacts) {
+fn put_facts(bytes: &mut Vec<u8>, facts: &LogMetadata) {
     let vote = facts.vote.as_ref().map(vote_to_stored);
     // 0: no vote yet, 1: a vote, 2: a vote that a quorum granted.
     bytes.put_u8(vote.as_ref().map_or(0, |vote| 1 + u8::from(vote.committed)));
@@ -250,12 +251,12 @@ fn put_facts(bytes: &mut Vec<u8>, facts: &LogFacts) {
 }
 
 /// Decodes the log's metadata from the next [`FACTS_BYTES`] bytes.
-fn get_facts(bytes: &mut &[u8]) -> LogFacts {
+fn get_facts(bytes: &mut &[u8]) -> LogMetadata {
     let kind = bytes.get_u8();
     let vote =
         proto::Vote { term: bytes.get_u64(), node_id: bytes.get_u64(), committed: kind == 2 };
     let vote: Option<Vote> = (kind > 0).then(|| vote_from_stored(&vote));
-    LogFacts { vote, committed: get_id(bytes), purged: get_id(bytes) }
+    LogMetadata { vote, committed: get_id(bytes), purged: get_id(bytes) }
 }
 
 fn put_id(bytes: &mut Vec<u8>, id: Option<&LogId>) {
@@ -282,18 +283,21 @@ mod tests {
         Entry { log_id: log_id(2, index), payload: EntryPayload::Normal(command) }
     }
 
-    fn sample() -> (Header, LogFacts, Vec<u8>) {
-        let behind = Some(Place { number: 7, end: 5_000, chain: 0xabcd });
+    fn sample() -> (Header, LogMetadata, Vec<u8>) {
+        let behind = Some(SegmentPosition { number: 7, end: 5_000, chain: 0xabcd });
         let vote = proto::Vote { term: 3, node_id: 5, committed: true };
         let purged = Some(log_id(1, 2));
         let header = Header {
             number: 9,
             behind,
             before: Some(log_id(1, 4)),
-            facts: LogFacts { purged, ..LogFacts::default() },
+            facts: LogMetadata { purged, ..LogMetadata::default() },
         };
-        let facts =
-            LogFacts { vote: Some(vote_from_stored(&vote)), committed: Some(log_id(1, 4)), purged };
+        let facts = LogMetadata {
+            vote: Some(vote_from_stored(&vote)),
+            committed: Some(log_id(1, 4)),
+            purged,
+        };
         let mut bytes = header.encode();
         let mut chain = put_noted(&mut bytes, header.chain(), &facts);
         for index in 5..=7 {

@@ -14,7 +14,7 @@ use super::files::Files;
 use super::format::{HEADER_BYTES, Header, scan};
 use super::segment::{LogFile, Segment};
 use crate::store::error::StoreError;
-use crate::store::log_facts::LogFacts;
+use crate::store::log_metadata::LogMetadata;
 
 /// The extension of segment files.
 const EXTENSION: &str = "segment";
@@ -91,8 +91,8 @@ impl Files {
         self.unused.extend(dropped.into_iter().map(|segment| segment.file));
     }
 
-    fn newest_facts(&self) -> LogFacts {
-        self.live.back().map_or_else(LogFacts::default, |newest| newest.records.facts)
+    fn newest_facts(&self) -> LogMetadata {
+        self.live.back().map_or_else(LogMetadata::default, |newest| newest.records.facts)
     }
 }
 

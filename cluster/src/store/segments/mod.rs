@@ -36,7 +36,7 @@ use self::segment::Segment;
 use self::spare::Spares;
 use super::directory::sync_directory;
 use super::error::StoreError;
-use super::log_facts::{LogEnds, LogFacts, LogWrite};
+use super::log_metadata::{LogBounds, LogMetadata, LogWrite};
 use super::steps::step;
 use crate::raft::LogId;
 
@@ -93,12 +93,12 @@ impl Segments {
     }
 
     /// Sets the metadata of a new log. It reaches the disk with the next write.
-    pub(super) fn begin_with(&self, facts: LogFacts) {
+    pub(super) fn begin_with(&self, facts: LogMetadata) {
         self.files().facts = facts;
     }
 
     /// Returns the log's metadata, and its first and last entries.
-    pub(super) fn ends(&self) -> LogEnds {
+    pub(super) fn ends(&self) -> LogBounds {
         self.files().ends()
     }
 

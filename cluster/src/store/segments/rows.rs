@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::format::{Header, Place, entry_of, scan};
+use super::format::{Header, SegmentPosition, entry_of, scan};
 use super::segment::{LogFile, Segment};
 use crate::raft::Entry;
 use crate::store::error::StoreError;
@@ -77,7 +77,7 @@ impl SegmentRows {
 pub(in crate::store) struct WholeSegment {
     file: LogFile,
     header: Header,
-    end: Place,
+    end: SegmentPosition,
     entries: usize,
     _reader: Arc<()>,
 }

@@ -52,7 +52,7 @@ fn read(segments: &Segments, start: u64, end: u64) -> Vec<Entry> {
 
 /// Reads all entries of the log.
 fn everything(segments: &Segments) -> Vec<Entry> {
-    let LogEnds { first, last, .. } = segments.ends();
+    let LogBounds { first, last, .. } = segments.ends();
     first.zip(last).map_or(Vec::new(), |(first, last)| read(segments, first, last.index + 1))
 }
 

@@ -15,7 +15,7 @@ use crate::raft::LogId;
 use crate::raft::{SnapshotMeta, TypeConfig};
 use crate::store::core::Core;
 use crate::store::error::StoreError;
-use crate::store::persist::{Pace, Persistence, persisted_up_to};
+use crate::store::persist::{FlushMode, Persistence, persisted_up_to};
 use crate::store::snapshot_work::SnapshotWork;
 use crate::store::view::View;
 
@@ -100,7 +100,7 @@ impl SnapshotData {
 pub(crate) struct SnapshotBuilder {
     held: HeldSnapshot,
     persistence: Arc<Persistence>,
-    pace: Pace,
+    pace: FlushMode,
     /// Dropped last, so that a task that waits for all builders finds the store released.
     _building: TaskTrackerToken,
 }
@@ -110,7 +110,7 @@ impl SnapshotBuilder {
         core: &Arc<Core>,
         persistence: &Arc<Persistence>,
         snapshots: &Arc<SnapshotWork>,
-        pace: Pace,
+        pace: FlushMode,
     ) -> Self {
         Self {
             held: HeldSnapshot::take(core, snapshots),

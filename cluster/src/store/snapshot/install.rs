@@ -15,7 +15,7 @@ use crate::store::core::Core;
 use crate::store::error::StoreError;
 use crate::store::flusher::MarkChange;
 use crate::store::layout::{META, key};
-use crate::store::persist::{Pace, Persistence, persisted_up_to};
+use crate::store::persist::{FlushMode, Persistence, persisted_up_to};
 use crate::store::snapshot_work::SnapshotWork;
 use crate::store::steps::step;
 use crate::store::view::Position;
@@ -63,7 +63,7 @@ pub(in crate::store) async fn install(
     drop_generation(&core.database, old_generation)?;
     drop(replacing);
     // The log is purged up to here next, and consensus waits for that.
-    persisted_up_to(core, persistence, applied, Pace::AtOnce).await
+    persisted_up_to(core, persistence, applied, FlushMode::AtOnce).await
 }
 
 /// Switches the state to the new generation in a single write. Durable on return.

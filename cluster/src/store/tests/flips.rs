@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::{Random, append, apply, copy, create_organization, open, populate};
 use crate::raft::Entry;
 use crate::store::layout::{Db, database_options};
-use crate::store::scrub::{Pace, ScrubFailure, Scrubbed};
+use crate::store::scrub::{ScrubFailure, ScrubStats, ScrubThrottle};
 use crate::store::{LogStore, Store};
 
 /// Default number of flips per kind of file. Set `PEAT_TEST_FLIPS` to run more.
@@ -21,21 +21,21 @@ const LAST: u64 = 400;
 
 /// The outcome of a flipped bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum End {
+enum FlipOutcome {
     Refused,
     Found,
     Harmless,
 }
 
 /// The content of a data directory.
-struct Facts {
+struct DirectoryContents {
     entries: Vec<Entry>,
     rows: BTreeMap<(Space, Vec<u8>), Vec<u8>>,
     hash: (u64, peat_gateway_state::ids::Hash32),
 }
 
-fn scrub(store: &Store) -> Result<Scrubbed, ScrubFailure> {
-    store.scrub(&mut Pace::new(u64::MAX, &|| false))
+fn scrub(store: &Store) -> Result<ScrubStats, ScrubFailure> {
+    store.scrub(&mut ScrubThrottle::new(u64::MAX, &|| false))
 }
 
 async fn entries(log: &mut LogStore) -> Result<Vec<Entry>, std::io::Error> {
@@ -44,7 +44,7 @@ async fn entries(log: &mut LogStore) -> Result<Vec<Entry>, std::io::Error> {
     log.get_log_reader().await.try_get_log_entries(0..u64::MAX).await
 }
 
-async fn facts(store: &Store) -> Facts {
+async fn facts(store: &Store) -> DirectoryContents {
     let mut rows = BTreeMap::new();
     let view = store.view();
     for family in Family::ALL {
@@ -56,11 +56,11 @@ async fn facts(store: &Store) -> Facts {
         collected.unwrap();
     }
     let entries = entries(&mut store.log()).await.unwrap();
-    Facts { entries, rows, hash: store.state_hash() }
+    DirectoryContents { entries, rows, hash: store.state_hash() }
 }
 
 /// Creates a directory with SST files and a log, as a killed node would leave it.
-async fn original(path: &Path) -> Facts {
+async fn original(path: &Path) -> DirectoryContents {
     let live = TempDir::new().unwrap();
     let store = open(live.path());
     store.adopt(super::CLUSTER).unwrap();
@@ -106,10 +106,10 @@ fn flip(path: &Path, random: &mut Random) -> String {
 }
 
 /// Starts as a node would, and reads everything as clients and other nodes would.
-async fn examine(path: &Path, wanted: &Facts) -> (End, String) {
+async fn examine(path: &Path, wanted: &DirectoryContents) -> (FlipOutcome, String) {
     let store = match Store::open(path) {
         Ok(opened) => opened.store,
-        Err(error) => return (End::Refused, error.to_string()),
+        Err(error) => return (FlipOutcome::Refused, error.to_string()),
     };
     // Each row must read unchanged or fail. A state at an earlier index is acceptable, because the
     // log is applied before anything is served.
@@ -138,14 +138,14 @@ async fn examine(path: &Path, wanted: &Facts) -> (End, String) {
             }
             assert_eq!(store.state_hash(), wanted.hash);
             assert!(facts(&store).await.rows == wanted.rows, "harmless, but rows differ");
-            (End::Harmless, String::new())
+            (FlipOutcome::Harmless, String::new())
         }
-        Err(ScrubFailure::Damaged(what)) => (End::Found, what),
+        Err(ScrubFailure::Damaged(what)) => (FlipOutcome::Found, what),
         Err(other) => panic!("the scrub neither passed nor found corruption: {other:?}"),
     }
 }
 
-async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[End]) {
+async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[FlipOutcome]) {
     let seed = std::env::var("PEAT_TEST_SEED").ok().and_then(|text| text.parse().ok());
     let seed: u64 = seed.unwrap_or_else(|| getrandom::u64().unwrap());
     let flips = std::env::var("PEAT_TEST_FLIPS").ok().and_then(|text| text.parse().ok());
@@ -154,7 +154,7 @@ async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[
     let mut random = Random::new(seed);
     let root = TempDir::new().unwrap();
     let wanted = original(&root.path().join("original")).await;
-    let mut ends: BTreeMap<End, u64> = BTreeMap::new();
+    let mut ends: BTreeMap<FlipOutcome, u64> = BTreeMap::new();
     for number in 0..flips {
         let path = root.path().join(format!("flip-{number}"));
         copy(&root.path().join("original"), &path);
@@ -175,17 +175,17 @@ async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[
 
 #[tokio::test]
 async fn bit_flips_in_sst_files_are_rejected_detected_or_harmless() {
-    flips_end_well("SST files", &|name| name.ends_with(".sst"), &[End::Found]).await;
+    flips_end_well("SST files", &|name| name.ends_with(".sst"), &[FlipOutcome::Found]).await;
 }
 
 #[tokio::test]
 async fn bit_flips_in_the_log_are_rejected_or_harmless() {
-    flips_end_well("log", &|name| name.ends_with(".segment"), &[End::Refused]).await;
+    flips_end_well("log", &|name| name.ends_with(".segment"), &[FlipOutcome::Refused]).await;
 }
 
 #[tokio::test]
 async fn bit_flips_in_the_manifest_are_rejected_or_harmless() {
-    flips_end_well("manifest", &|name| name.starts_with("MANIFEST"), &[End::Refused]).await;
+    flips_end_well("manifest", &|name| name.starts_with("MANIFEST"), &[FlipOutcome::Refused]).await;
 }
 
 /// Returns the record ends in the first block of a file in RocksDB's log format. A flipped length
@@ -221,7 +221,10 @@ async fn a_truncated_manifest_is_rejected_or_harmless() {
         *ends.entry(found).or_insert(0) += 1;
     }
     eprintln!("manifest: {ends:?}");
-    assert!(ends.contains_key(&End::Refused) && ends.contains_key(&End::Harmless), "{ends:?}");
+    assert!(
+        ends.contains_key(&FlipOutcome::Refused) && ends.contains_key(&FlipOutcome::Harmless),
+        "{ends:?}"
+    );
 }
 
 /// Number of records at the end of a MANIFEST whose length is corrupted.
@@ -264,7 +267,7 @@ async fn flipped_manifest_lengths_are_rejected_or_harmless_whichever_family_was_
         fs::remove_dir_all(&base).unwrap();
     }
     eprintln!("manifest: {ends:?}");
-    assert!(ends.contains_key(&End::Refused), "{ends:?}");
+    assert!(ends.contains_key(&FlipOutcome::Refused), "{ends:?}");
 }
 
 #[tokio::test]
@@ -272,5 +275,5 @@ async fn bit_flips_in_small_files_are_rejected_or_harmless() {
     let small = |name: &str| {
         matches!(name, "CURRENT" | "FORMAT" | "synced" | "IDENTITY") || name.starts_with("OPTIONS")
     };
-    flips_end_well("small files", &small, &[End::Refused, End::Harmless]).await;
+    flips_end_well("small files", &small, &[FlipOutcome::Refused, FlipOutcome::Harmless]).await;
 }

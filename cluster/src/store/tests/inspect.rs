@@ -11,7 +11,7 @@ use crate::store::reader::LogReader;
 
 /// The vote and the positions of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogSeen {
+pub(crate) struct LogObservation {
     pub(crate) vote: Option<Vote>,
     pub(crate) purged: Option<LogId>,
     pub(crate) last: Option<LogId>,
@@ -20,11 +20,11 @@ pub(crate) struct LogSeen {
 }
 
 impl Store {
-    pub(crate) fn log_seen(&self) -> LogSeen {
+    pub(crate) fn log_seen(&self) -> LogObservation {
         let log = self.core.log();
         let (vote, purged, last, committed) = (log.vote, log.purged, log.last_id(), log.committed);
         drop(log);
-        LogSeen { vote, purged, last, committed, applied: self.view().position().applied }
+        LogObservation { vote, purged, last, committed, applied: self.view().position().applied }
     }
 
     /// Returns the applied index, and the sums from which the state hash is computed.

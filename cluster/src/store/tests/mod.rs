@@ -5,6 +5,7 @@ mod crash;
 mod directory;
 mod durability;
 mod flips;
+mod flush_stagger;
 mod flusher;
 pub(crate) mod inspect;
 mod persist;
@@ -14,7 +15,6 @@ mod snapshot;
 mod steps;
 mod suite;
 mod traced;
-mod turns;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,6 +1,6 @@
 //! Writing the audit log. An audited command never takes effect without its entry.
 
-use super::chain::ChainEnd;
+use super::chain::ChainHead;
 use super::details::Draft;
 use super::overlay::Overlay;
 use super::work::{Entry, shown};
@@ -261,7 +261,7 @@ pub(super) fn append_detailed(
     {
         text.truncate(shown(text).len());
     }
-    let end = ChainEnd::of(overlay, chain)?;
+    let end = ChainHead::of(overlay, chain)?;
     let mut written = AuditEntry {
         number: end.head.number + 1,
         time: entry.now,

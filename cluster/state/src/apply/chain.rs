@@ -18,14 +18,14 @@ use crate::record::{AuditHead, AuditMark};
 use crate::space::{ReadError, Reader, Space};
 
 /// The head of a chain that is about to be advanced.
-pub(super) struct ChainEnd {
+pub(super) struct ChainHead {
     /// The chain's head before the new entry.
     pub(super) head: AuditHead,
     key: Vec<u8>,
-    place: Place,
+    place: HeadLocation,
 }
 
-enum Place {
+enum HeadLocation {
     /// A separate row.
     Own,
     /// Appended to the organization's record, whose encoding is `bytes`.
@@ -37,7 +37,7 @@ enum Place {
     },
 }
 
-impl ChainEnd {
+impl ChainHead {
     /// Reads the head of a chain; `None` selects the cluster's chain.
     pub(super) fn of(overlay: &Overlay<'_>, chain: Option<&OrgId>) -> Result<Self, ReadError> {
         // A chain's head has the same key as its organization.
@@ -48,15 +48,15 @@ impl ChainEnd {
         };
         let organization = match row {
             Some((bytes, Some(head))) => {
-                let place = Place::Organization { bytes, leaves_own: false };
+                let place = HeadLocation::Organization { bytes, leaves_own: false };
                 return Ok(Self { head, key, place });
             }
             row => row.map(|(bytes, _)| bytes),
         };
         let head = overlay.record(Space::AuditHead, &key)?;
         let place = match organization {
-            Some(bytes) => Place::Organization { bytes, leaves_own: head.is_some() },
-            None => Place::Own,
+            Some(bytes) => HeadLocation::Organization { bytes, leaves_own: head.is_some() },
+            None => HeadLocation::Own,
         };
         Ok(Self { head: head.unwrap_or_default(), key, place })
     }
@@ -68,8 +68,8 @@ impl ChainEnd {
         head: &AuditHead,
     ) -> Result<(), ReadError> {
         match self.place {
-            Place::Own => overlay.put_record(Space::AuditHead, self.key, head),
-            Place::Organization { mut bytes, leaves_own } => {
+            HeadLocation::Own => overlay.put_record(Space::AuditHead, self.key, head),
+            HeadLocation::Organization { mut bytes, leaves_own } => {
                 if leaves_own {
                     overlay.delete(Space::AuditHead, self.key.clone())?;
                 }

@@ -2,12 +2,12 @@
 
 use super::documents::{OpenDocument, check_saved_form};
 use super::staging;
-use super::work::{Decided, Work, refuse, shown};
+use super::work::{ApplyContext, Decided, refuse, shown};
 use crate::command::{CompactDocument, SavedForm};
 use crate::outcome::{Outcome, RefusalKind, code};
 
 /// Replaces the base and the changes that a saved form covers.
-pub(super) fn compact(work: &mut Work<'_>, command: CompactDocument) -> Decided {
+pub(super) fn compact(work: &mut ApplyContext<'_>, command: CompactDocument) -> Decided {
     let CompactDocument { org_id, app_id, document, through, saved, .. } = command;
     let saved = match saved {
         SavedForm::Inline(bytes) => bytes,

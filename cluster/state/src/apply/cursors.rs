@@ -1,7 +1,7 @@
 //! Cursors: the acknowledged position of each sink. Only a new round moves a cursor backward.
 
 use super::version;
-use super::work::{Decided, Work, refuse};
+use super::work::{ApplyContext, Decided, refuse};
 use crate::command::{CommitCursors, CursorAdvance, DELIVERY_FROM, SeekTarget};
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
@@ -11,7 +11,7 @@ use crate::record::{CURSOR_RANGES_MAX, Cursor, OrganizationCounters, SinkStart};
 use crate::space::Space;
 
 /// Advances cursors. An invalid advance is dropped without affecting the rest.
-pub(super) fn commit(work: &mut Work<'_>, command: CommitCursors) -> Decided {
+pub(super) fn commit(work: &mut ApplyContext<'_>, command: CommitCursors) -> Decided {
     for advance in command.advances {
         let CursorAdvance { org_id, sink_id, acknowledged, ahead, round } = advance;
         let Some(stored) = query::cursor(&work.rows, &org_id, &sink_id)? else {
@@ -32,7 +32,7 @@ pub(super) fn commit(work: &mut Work<'_>, command: CommitCursors) -> Decided {
 
 /// Stores a cursor with the entry's time.
 pub(super) fn write(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     (org, sink): (&OrgId, &SinkId),
     mut cursor: Cursor,
 ) -> Decided<()> {
@@ -69,7 +69,7 @@ pub(super) fn place(
 
 /// Adjusts the cursor of a re-enabled sink if events that it has not received were trimmed in the meantime.
 pub(super) fn catch_up_with_trimming(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     org: &OrgId,
     sink: &SinkId,
 ) -> Decided<()> {

@@ -1,7 +1,7 @@
 //! The leader's sink status reports: attempts, failures, catch-ups and halts.
 
 use super::audit::{self, NewEntry};
-use super::work::{Decided, Work, check_revision};
+use super::work::{ApplyContext, Decided, check_revision};
 use super::{cursors, sink, sink_history};
 use crate::command::{Actor, ReportSink, SinkNews};
 use crate::outcome::Outcome;
@@ -10,7 +10,7 @@ use crate::record::AuditAction;
 
 /// Records a sink status update, unless the sink has been modified in the meantime, in which case the
 /// update may refer to a different destination.
-pub(super) fn report(work: &mut Work<'_>, actor: &Actor, command: ReportSink) -> Decided {
+pub(super) fn report(work: &mut ApplyContext<'_>, actor: &Actor, command: ReportSink) -> Decided {
     let ReportSink { org_id, sink_id, revision, news, .. } = command;
     let sink = sink::existing(work, &org_id, &sink_id)?;
     check_revision(Some(revision), sink.revision)?;

@@ -1,7 +1,7 @@
 //! A document's rows while events are added to it: head record, base, changes, index.
 
 use super::version;
-use super::work::{Decided, Work, refuse};
+use super::work::{ApplyContext, Decided, refuse};
 use crate::codec;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
@@ -56,7 +56,7 @@ struct NewestChanges {
 impl<'d> OpenDocument<'d> {
     /// Reads the head record, or starts with an empty document.
     pub(super) fn open(
-        work: &Work<'_>,
+        work: &ApplyContext<'_>,
         org: &'d OrgId,
         app: &'d AppId,
         key: &'d DocumentKey,
@@ -79,7 +79,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Writes the pending changes and the head record.
-    pub(super) fn close(mut self, work: &mut Work<'_>) -> Decided<()> {
+    pub(super) fn close(mut self, work: &mut ApplyContext<'_>) -> Decided<()> {
         self.write_changes(work);
         Ok(work.rows.put_record(Space::Document, self.row, &self.record)?)
     }
@@ -87,7 +87,7 @@ impl<'d> OpenDocument<'d> {
     /// Adds a change as the next event; `None` if it is a duplicate. Rejects a change with missing ancestors.
     pub(super) fn add_change(
         &mut self,
-        work: &mut Work<'_>,
+        work: &mut ApplyContext<'_>,
         hash: Hash32,
         deps: &[Hash32],
         bytes: Vec<u8>,
@@ -114,7 +114,7 @@ impl<'d> OpenDocument<'d> {
     /// Rejects changes with missing ancestors, and heads that omit part of the document.
     pub(super) fn extend(
         &mut self,
-        work: &mut Work<'_>,
+        work: &mut ApplyContext<'_>,
         event_id: &Hash32,
         extension: Extension,
     ) -> Decided<Option<u64>> {
@@ -155,7 +155,7 @@ impl<'d> OpenDocument<'d> {
     /// Since cluster version 5, this re-creates a deleted document.
     pub(super) fn replace(
         &mut self,
-        work: &mut Work<'_>,
+        work: &mut ApplyContext<'_>,
         event_id: &Hash32,
         mut heads: Vec<Hash32>,
         hashes: &[Hash32],
@@ -182,7 +182,11 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Deletes the document as the next event, keeping its index; `None` if the event is a duplicate.
-    pub(super) fn bury(&mut self, work: &mut Work<'_>, event_id: &Hash32) -> Decided<Option<u64>> {
+    pub(super) fn bury(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        event_id: &Hash32,
+    ) -> Decided<Option<u64>> {
         if !self.index_event(work, event_id)? {
             return Ok(None);
         }
@@ -198,7 +202,7 @@ impl<'d> OpenDocument<'d> {
     /// duplicate, or if the document has no content to disagree on.
     pub(super) fn record_versions(
         &mut self,
-        work: &mut Work<'_>,
+        work: &mut ApplyContext<'_>,
         event_id: &Hash32,
         hashes: &[Hash32],
         divergence: Divergence,
@@ -221,7 +225,7 @@ impl<'d> OpenDocument<'d> {
     /// Replaces the base and the changes up to `through` with a saved form. Emits no event.
     pub(super) fn compact(
         &mut self,
-        work: &mut Work<'_>,
+        work: &mut ApplyContext<'_>,
         through: u64,
         saved: &[u8],
     ) -> Decided<()> {
@@ -266,7 +270,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Appends an event's data after the existing changes.
-    fn store_change(&mut self, work: &mut Work<'_>, sequence: u64, change: StoredChange) {
+    fn store_change(&mut self, work: &mut ApplyContext<'_>, sequence: u64, change: StoredChange) {
         let bytes = change.bytes.len();
         self.record.changes += 1;
         self.record.bytes += bytes as u64;
@@ -281,7 +285,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Writes a row of the newest changes.
-    fn write_changes(&mut self, work: &mut Work<'_>) {
+    fn write_changes(&mut self, work: &mut ApplyContext<'_>) {
         let NewestChanges { first, changes, .. } = std::mem::take(&mut self.newest);
         if let Some(row) = ChangeRow::of(changes) {
             // Every event of a document has a unique sequence, so the key is unused.
@@ -291,7 +295,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Assigns the next event its document sequence.
-    fn next_event(&mut self, work: &Work<'_>) -> u64 {
+    fn next_event(&mut self, work: &ApplyContext<'_>) -> u64 {
         self.record.document_sequence += 1;
         self.record.last_modified = work.entry.now;
         self.record.document_sequence
@@ -308,7 +312,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Rejects a change whose dependency is missing.
-    fn check_ancestor(&self, work: &Work<'_>, hash: &Hash32, dep: &Hash32) -> Decided<()> {
+    fn check_ancestor(&self, work: &ApplyContext<'_>, hash: &Hash32, dep: &Hash32) -> Decided<()> {
         if self.has_change(work, dep)? {
             return Ok(());
         }
@@ -319,7 +323,7 @@ impl<'d> OpenDocument<'d> {
         refuse(RefusalKind::Conflict, code::MISSING_ANCESTOR, detail)
     }
 
-    fn has_change(&self, work: &Work<'_>, hash: &Hash32) -> Decided<bool> {
+    fn has_change(&self, work: &ApplyContext<'_>, hash: &Hash32) -> Decided<bool> {
         // Every head is in the index, and a dependency is nearly always a head.
         if self.record.heads.binary_search(hash).is_ok() {
             return Ok(true);
@@ -328,19 +332,19 @@ impl<'d> OpenDocument<'d> {
         Ok(work.rows.has(Space::ChangeIndex, &key)?)
     }
 
-    fn index_change(&self, work: &mut Work<'_>, hash: &Hash32) -> Decided<()> {
+    fn index_change(&self, work: &mut ApplyContext<'_>, hash: &Hash32) -> Decided<()> {
         let key = keys::change_index(&self.row, hash);
         work.rows.put_new(Space::ChangeIndex, key, self.index_value())?;
         Ok(())
     }
 
     /// Returns whether the event is new.
-    fn index_event(&self, work: &mut Work<'_>, event_id: &Hash32) -> Decided<bool> {
+    fn index_event(&self, work: &mut ApplyContext<'_>, event_id: &Hash32) -> Decided<bool> {
         let key = keys::event_index(self.org, self.app, event_id);
         Ok(work.rows.put_new(Space::EventIndex, key, Vec::new())?)
     }
 
-    fn drop_bytes(&mut self, work: &mut Work<'_>) -> Decided<()> {
+    fn drop_bytes(&mut self, work: &mut ApplyContext<'_>) -> Decided<()> {
         self.newest = NewestChanges::default();
         let range = keys::document_range(self.org, self.app, self.key);
         work.rows.delete_range(Space::DocumentBase, &range, &|_| true)?;
@@ -352,7 +356,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Writes a base. The document must not already have one.
-    fn write_base(&mut self, work: &mut Work<'_>, saved: &[u8]) -> Decided<()> {
+    fn write_base(&mut self, work: &mut ApplyContext<'_>, saved: &[u8]) -> Decided<()> {
         self.record.base_parts = 0;
         for part in saved.chunks(BASE_PART_BYTES) {
             let key = keys::document_base(self.org, self.app, self.key, self.record.base_parts);
@@ -376,7 +380,7 @@ pub(super) fn check_saved_form(saved: &[u8]) -> Decided<()> {
 /// Assigns a [`Document::sequence`] to documents from before cluster version 6. The real sequences may have
 /// been trimmed, so the documents are numbered from 1. Each document has had at least one event, so these
 /// numbers are all below the next event's sequence.
-pub(super) fn number_all(work: &mut Work<'_>) -> Decided<()> {
+pub(super) fn number_all(work: &mut ApplyContext<'_>) -> Decided<()> {
     for organization in query::organizations(&work.rows, None, usize::MAX)? {
         let org = &organization.org_id;
         let mut documents = Vec::new();

@@ -2,7 +2,7 @@
 
 use super::audit::{DONE, NewEntry, append_detailed};
 use super::chain::set_mark;
-use super::work::{Decided, Work, check_revision, found, refuse, shown};
+use super::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
 use crate::audit::chain_target;
 use crate::command::{Actor, RecordAccesses, ReportForwarding, SetForwarding, SignAudit};
 use crate::keys;
@@ -12,7 +12,7 @@ use crate::record::{AuditAction, AuditMark, Forwarding};
 use crate::space::{Reader, Space};
 
 /// Writes one entry per access.
-pub(super) fn record_accesses(work: &mut Work<'_>, command: RecordAccesses) -> Decided {
+pub(super) fn record_accesses(work: &mut ApplyContext<'_>, command: RecordAccesses) -> Decided {
     for access in command.accesses {
         // Accesses are recorded with a delay. The ID may since have been reused by a new organization,
         // whose users must not see them.
@@ -35,7 +35,7 @@ pub(super) fn record_accesses(work: &mut Work<'_>, command: RecordAccesses) -> D
 }
 
 /// Appends a checkpoint, and stores the signing key that comes with the first checkpoint.
-pub(super) fn sign(work: &mut Work<'_>, actor: &Actor, command: &SignAudit) -> Decided {
+pub(super) fn sign(work: &mut ApplyContext<'_>, actor: &Actor, command: &SignAudit) -> Decided {
     let SignAudit { org_id, checkpoint, new_key } = command;
     let (chain, head) = (org_id.as_ref(), checkpoint.head);
     let signed = query::audit_entry(&work.rows, chain, head.number)?;
@@ -57,7 +57,7 @@ pub(super) fn sign(work: &mut Work<'_>, actor: &Actor, command: &SignAudit) -> D
 }
 
 /// Configures or disables audit forwarding. Changing the settings keeps the positions.
-pub(super) fn set_forwarding(work: &mut Work<'_>, command: SetForwarding) -> Decided {
+pub(super) fn set_forwarding(work: &mut ApplyContext<'_>, command: SetForwarding) -> Decided {
     let SetForwarding { org_id, expected_revision, settings, credentials } = command;
     let owner = org_id.as_ref();
     if let Some(org) = owner {
@@ -86,7 +86,10 @@ pub(super) fn set_forwarding(work: &mut Work<'_>, command: SetForwarding) -> Dec
 }
 
 /// Advances an audit forwarding position, and records or clears the failure.
-pub(super) fn report_forwarding(work: &mut Work<'_>, command: &ReportForwarding) -> Decided {
+pub(super) fn report_forwarding(
+    work: &mut ApplyContext<'_>,
+    command: &ReportForwarding,
+) -> Decided {
     let owner = command.org_id.as_ref();
     let stored = query::forwarding(&work.rows, owner)?;
     let Some(mut forwarding) = stored.filter(|stored| stored.revision == command.revision) else {

@@ -3,7 +3,7 @@
 use super::cascade;
 use super::overlay::Overlay;
 use super::slots;
-use super::work::{Decided, Work, check_revision, found, refuse, shown};
+use super::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
 use crate::command::{CreateFormation, DeleteFormation, UpdateFormation};
 use crate::ids::{AppId, OrgId};
 use crate::keys;
@@ -19,7 +19,7 @@ use crate::space::{ReadError, Space};
 const MESH_ID_BYTES: usize = 8;
 
 /// Creates an active formation with its genesis.
-pub(super) fn create(work: &mut Work<'_>, command: CreateFormation) -> Decided {
+pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> Decided {
     let CreateFormation {
         org_id,
         app_id,
@@ -82,7 +82,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateFormation) -> Decided {
 }
 
 /// Updates a formation.
-pub(super) fn update(work: &mut Work<'_>, command: UpdateFormation) -> Decided {
+pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateFormation) -> Decided {
     let mut formation = existing(work, &command.org_id, &command.app_id)?;
     check_revision(command.expected_revision, formation.revision)?;
     if let Some(policy) = command.enrollment_policy {
@@ -105,7 +105,7 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateFormation) -> Decided {
 
 /// Deletes a formation with its genesis, certificates, tokens, peers and documents. Its events stay in the
 /// journal.
-pub(super) fn delete(work: &mut Work<'_>, command: &DeleteFormation) -> Decided {
+pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> Decided {
     let DeleteFormation { org_id, app_id, expected_revision } = command;
     let formation = existing(work, org_id, app_id)?;
     check_revision(*expected_revision, formation.revision)?;
@@ -146,12 +146,12 @@ pub(super) fn keep_access_by_secret(rows: &mut Overlay<'_>) -> Result<(), ReadEr
     Ok(())
 }
 
-fn existing(work: &Work<'_>, org: &OrgId, app: &AppId) -> Decided<Formation> {
+fn existing(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<Formation> {
     let formation = query::formation(&work.rows, org, app)?;
     found(formation, || format!("formation '{}/{}'", shown(org.as_str()), shown(app.as_str())))
 }
 
-fn write(work: &mut Work<'_>, formation: Formation) -> Decided {
+fn write(work: &mut ApplyContext<'_>, formation: Formation) -> Decided {
     let key = keys::formation(&formation.org_id, &formation.app_id);
     work.rows.put_record(Space::Formation, key, &formation)?;
     work.effects.configuration = true;

@@ -14,7 +14,7 @@ use crate::space::{ReadError, Reader, Space};
 const FORGOTTEN_PER_ENTRY_MAX: usize = 16;
 
 /// The result of looking up a request's idempotency key.
-pub(super) enum Known {
+pub(super) enum IdempotencyLookup {
     /// No result is stored, so the request must be applied.
     New,
     /// The request was already applied, and gets the same result again.
@@ -34,30 +34,30 @@ pub(super) fn look_up(
     entry: &Entry,
     actor: &Actor,
     idempotency: Option<&Idempotency>,
-) -> Result<Known, ReadError> {
+) -> Result<IdempotencyLookup, ReadError> {
     let Some(Idempotency { key, request_digest }) = idempotency else {
-        return Ok(Known::New);
+        return Ok(IdempotencyLookup::New);
     };
     if !key_is_valid(key) {
-        return Ok(Known::Refused(Refusal::new(
+        return Ok(IdempotencyLookup::Refused(Refusal::new(
             RefusalKind::Invalid,
             code::INVALID_IDEMPOTENCY_KEY,
             format!("an idempotency key must have 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes"),
         )));
     }
     match query::idempotency_record(overlay, &actor.principal, key)? {
-        Some(record) if record.expires_at < entry.now => Ok(Known::New),
+        Some(record) if record.expires_at < entry.now => Ok(IdempotencyLookup::New),
         Some(record) if record.request_digest == *request_digest => {
             let outcome = codec::decode(&record.outcome)
                 .map_err(|reason| ReadError::Decode { space: Space::Idempotency.name(), reason })?;
-            Ok(Known::Answered { outcome, index: record.index })
+            Ok(IdempotencyLookup::Answered { outcome, index: record.index })
         }
-        Some(_) => Ok(Known::Refused(Refusal::new(
+        Some(_) => Ok(IdempotencyLookup::Refused(Refusal::new(
             RefusalKind::Conflict,
             code::IDEMPOTENCY_KEY_REUSED,
             "the idempotency key was used for another request; use a new one",
         ))),
-        None => Ok(Known::New),
+        None => Ok(IdempotencyLookup::New),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::mem::discriminant;
 
-use super::work::{Decided, Work, found, refuse, shown};
+use super::work::{ApplyContext, Decided, found, refuse, shown};
 use crate::command::{Actor, CancelJob, ReportJob, StartJob};
 use crate::ids::OrgId;
 use crate::keys;
@@ -12,7 +12,7 @@ use crate::record::{DeadLetter, JOBS_KEPT, Job, JobProgress, JobState, JobTask, 
 use crate::space::Space;
 
 /// Starts a verification or a backup.
-pub(super) fn start(work: &mut Work<'_>, actor: &Actor, command: &StartJob) -> Decided {
+pub(super) fn start(work: &mut ApplyContext<'_>, actor: &Actor, command: &StartJob) -> Decided {
     let owner = command.owner();
     if let Some(org) = owner {
         work.parent_organization(org)?;
@@ -33,7 +33,7 @@ pub(super) fn start(work: &mut Work<'_>, actor: &Actor, command: &StartJob) -> D
 
 /// Stores a new job under the log index of the current command.
 pub(super) fn add(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     actor: &Actor,
     owner: Option<&OrgId>,
     task: JobTask,
@@ -63,7 +63,7 @@ pub(super) fn add(
 
 /// Stores the results of an organization's finished redrives. Called before an operator's command modifies
 /// the dead letters from which those results are derived.
-pub(super) fn finish_redrives(work: &mut Work<'_>, org: &OrgId) -> Decided<()> {
+pub(super) fn finish_redrives(work: &mut ApplyContext<'_>, org: &OrgId) -> Decided<()> {
     for job in query::jobs(&work.rows, Some(org))? {
         let progress = query::job_progress(&work.rows, &job)?;
         if progress.state != job.progress.state {
@@ -74,7 +74,7 @@ pub(super) fn finish_redrives(work: &mut Work<'_>, org: &OrgId) -> Decided<()> {
 }
 
 /// Cancels a job. Dead letters that a redrive has not delivered return to the rejected state.
-pub(super) fn cancel(work: &mut Work<'_>, command: &CancelJob) -> Decided {
+pub(super) fn cancel(work: &mut ApplyContext<'_>, command: &CancelJob) -> Decided {
     let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
     let job = found(job, || format!("job that began at log index {}", command.index))?;
     let progress = query::job_progress(&work.rows, &job)?;
@@ -97,7 +97,7 @@ pub(super) fn cancel(work: &mut Work<'_>, command: &CancelJob) -> Decided {
 }
 
 /// Records the leader's progress, unless the job was canceled or evicted in the meantime.
-pub(super) fn report(work: &mut Work<'_>, command: ReportJob) -> Decided {
+pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportJob) -> Decided {
     let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
     if let Some(job) = job.filter(|job| job.finished_at.is_none()) {
         write(work, job, command.progress)?;
@@ -105,7 +105,7 @@ pub(super) fn report(work: &mut Work<'_>, command: ReportJob) -> Decided {
     Ok(Outcome::Done)
 }
 
-fn write(work: &mut Work<'_>, mut job: Job, progress: JobProgress) -> Decided<()> {
+fn write(work: &mut ApplyContext<'_>, mut job: Job, progress: JobProgress) -> Decided<()> {
     if progress.state != JobState::Running {
         job.finished_at = Some(work.entry.now);
         if let JobTask::Redrive { sequences, .. } = &mut job.task {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::documents::{Extension, OpenDocument};
 use super::staging;
 use super::version;
-use super::work::{Decided, Work, refuse};
+use super::work::{ApplyContext, Decided, refuse};
 use crate::codec;
 use crate::command::{
     AppendChanges, DELIVERY_FROM, DIVERGENCE_FROM, DocumentBatch, EventBody, NewEvent, RowForm,
@@ -47,7 +47,7 @@ struct NamedFormation {
 }
 
 /// Journals the events that are new.
-pub(super) fn append(work: &mut Work<'_>, command: AppendChanges) -> Decided {
+pub(super) fn append(work: &mut ApplyContext<'_>, command: AppendChanges) -> Decided {
     let AppendChanges { org_id, batches, rows: RowForm::Shared, .. } = command;
     let organization = work.parent_organization(&org_id)?;
     let formations = BTreeMap::new();
@@ -74,7 +74,7 @@ pub(super) fn append(work: &mut Work<'_>, command: AppendChanges) -> Decided {
 
 /// Adds the events of one document.
 fn append_document(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     batch: &mut Batch,
     org: &OrgId,
     events: DocumentBatch,
@@ -171,7 +171,7 @@ fn append_document(
 }
 
 /// Decodes a staged event. Its content isn't visible in the command, so its version is checked here.
-fn staged_event(work: &Work<'_>, bytes: &[u8]) -> Decided<Result<NewEvent, String>> {
+fn staged_event(work: &ApplyContext<'_>, bytes: &[u8]) -> Decided<Result<NewEvent, String>> {
     let event = match codec::decode::<NewEvent>(bytes) {
         Ok(event) => event,
         Err(reason) => return Ok(Err(reason)),
@@ -199,7 +199,7 @@ fn count_document(batch: &mut Batch, app: &AppId) -> Decided<()> {
     Ok(())
 }
 
-fn active_formation(work: &Work<'_>, org: &OrgId, app: &AppId) -> Decided<Formation> {
+fn active_formation(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<Formation> {
     let formation = work.parent_formation(org, app)?;
     match formation.status {
         FormationStatus::Active => Ok(formation),
@@ -212,7 +212,7 @@ fn active_formation(work: &Work<'_>, org: &OrgId, app: &AppId) -> Decided<Format
 }
 
 /// Writes the journal row and assigns the events their sequences.
-fn write_row(work: &mut Work<'_>, org: &OrgId, batch: Batch) -> Decided {
+fn write_row(work: &mut ApplyContext<'_>, org: &OrgId, batch: Batch) -> Decided {
     let Batch { organization, runs, known, .. } = batch;
     if runs.is_empty() {
         return Ok(Outcome::Appended { first: 0, last: 0, known });

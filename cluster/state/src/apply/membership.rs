@@ -2,7 +2,7 @@
 
 use super::audit;
 use super::settings;
-use super::work::{Decided, Work, refuse};
+use super::work::{ApplyContext, Decided, refuse};
 use crate::command::{Actor, MemberRecord, MembershipChange, RecordMembership};
 use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
@@ -14,7 +14,11 @@ use crate::space::Space;
 const DECIDED: &str = "decided";
 
 /// Writes the audit entry, and retires the ID of a node that is removed.
-pub(super) fn record(work: &mut Work<'_>, actor: &Actor, command: RecordMembership) -> Decided {
+pub(super) fn record(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    command: RecordMembership,
+) -> Decided {
     if !query::is_initialized(&work.rows)? {
         return Ok(settings::not_initialized().into());
     }
@@ -59,7 +63,7 @@ fn shown(member: &MemberRecord) -> String {
     format!("node/{} {} at {}", member.node, member.name, member.peer_address)
 }
 
-fn check_not_removed(work: &Work<'_>, member: &MemberRecord) -> Decided<()> {
+fn check_not_removed(work: &ApplyContext<'_>, member: &MemberRecord) -> Decided<()> {
     match query::removed_node(&work.rows, member.node)? {
         None => Ok(()),
         Some(_) => refuse(
@@ -75,7 +79,7 @@ fn check_not_removed(work: &Work<'_>, member: &MemberRecord) -> Decided<()> {
 }
 
 /// Permanently retires the node's ID. Idempotent.
-fn retire(work: &mut Work<'_>, member: &MemberRecord) -> Decided<()> {
+fn retire(work: &mut ApplyContext<'_>, member: &MemberRecord) -> Decided<()> {
     if query::removed_node(&work.rows, member.node)?.is_some() {
         return Ok(());
     }

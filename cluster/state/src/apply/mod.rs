@@ -15,6 +15,7 @@ mod chain;
 mod clock;
 mod compaction;
 mod cursors;
+mod dead_letters;
 mod delivery;
 mod details;
 mod documents;
@@ -26,13 +27,12 @@ mod formation;
 mod idempotency;
 mod jobs;
 mod journal;
-mod letters;
 mod membership;
 mod organization;
 mod overlay;
 mod peers;
 mod raise;
-mod refusals;
+mod rejections;
 pub mod restore;
 mod sealing;
 mod settings;
@@ -48,7 +48,7 @@ pub use overlay::{Overlay, RowChange};
 
 use thiserror::Error;
 
-use self::work::{Decided, Entry, Work, attempt};
+use self::work::{ApplyContext, Decided, Entry, attempt};
 use crate::codec;
 use crate::command::{Actor, Command, Envelope, FIRST_VERSION, Fence, Idempotency};
 use crate::outcome::{Outcome, RefusalKind};
@@ -219,12 +219,12 @@ fn request(
     reason: Option<String>,
 ) -> Result<Applied, ApplyError> {
     let known = idempotency::look_up(overlay, &entry, actor, idempotency)?;
-    if let idempotency::Known::Answered { outcome, index } = known {
+    if let idempotency::IdempotencyLookup::Answered { outcome, index } = known {
         return Ok(Applied { outcome, index, effects: Effects::default() });
     }
     let subject = audit::Subject::of(overlay, &command, reason)?;
     let refused = match known {
-        idempotency::Known::Refused(refusal) => Some(refusal),
+        idempotency::IdempotencyLookup::Refused(refusal) => Some(refusal),
         _ if !query::is_initialized(overlay)? => Some(settings::not_initialized()),
         _ => version::check(overlay, &command)?,
     };
@@ -237,7 +237,7 @@ fn request(
     Ok(Applied { outcome, index: entry.index, effects })
 }
 
-fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
+fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decided {
     access::spend_approval(work, actor, &command)?;
     match command {
         Command::ChangeAccess(change) => access::decide(work, actor, *change),
@@ -251,7 +251,7 @@ fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
         Command::UpdateSink(command) => sink::update(work, command),
         Command::DeleteSink(command) => sink::delete(work, &command),
         Command::UpdateSettings(command) => settings::update(work, &command),
-        Command::RecordRefusals(command) => refusals::record(work, command),
+        Command::RecordRefusals(command) => rejections::record(work, command),
         Command::IssueCertificate(command) => enrollment::issue(work, &actor.principal, command),
         Command::RenewCertificate(command) => enrollment::renew(work, &actor.principal, command),
         Command::RevokeCertificate(command) => enrollment::revoke(work, &actor.principal, &command),
@@ -265,8 +265,8 @@ fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
         Command::ReportKeys(command) => sealing::report(work, command),
         Command::BeginRewrap(command) => sealing::begin(work, command),
         Command::ExportCredentials(command) => sealing::export(work, &command),
-        Command::RedriveLetters(command) => letters::redrive(work, actor, &command),
-        Command::DiscardLetters(command) => letters::discard(work, &command),
+        Command::RedriveLetters(command) => dead_letters::redrive(work, actor, &command),
+        Command::DiscardLetters(command) => dead_letters::discard(work, &command),
         Command::SeekSink(command) => sink::seek(work, &command),
         Command::InitializeCluster(command) => settings::initialize(work, actor, &command),
         Command::ClaimEpoch(command) => epoch::claim(work, actor, &command),
@@ -278,7 +278,7 @@ fn decide(work: &mut Work<'_>, actor: &Actor, command: Command) -> Decided {
         Command::RememberPeers(command) => peers::remember(work, command),
         Command::RaiseVersion(command) => raise::raise(work, actor, &command),
         Command::RecordMembership(command) => membership::record(work, actor, command),
-        Command::SettleLetters(command) => letters::settle(work, command),
+        Command::SettleLetters(command) => dead_letters::settle(work, command),
         Command::ReportSink(command) => delivery::report(work, actor, command),
         Command::RewrapSecrets(command) => sealing::rewrap(work, actor, command),
         Command::RecordAccesses(command) => evidence::record_accesses(work, command),

@@ -3,7 +3,7 @@
 use super::cascade;
 use super::slots;
 use super::version;
-use super::work::{Decided, Work, check_revision, found, refuse, shown};
+use super::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
 use crate::command::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
 use crate::ids::{DISPLAY_NAME_BYTES_MAX, OrgId};
 use crate::keys;
@@ -16,7 +16,7 @@ use crate::space::{ReadError, Reader, Space};
 const NAMES_FROM: u16 = 6;
 
 /// Creates an organization. A re-created organization continues its predecessor's sequences and audit chain.
-pub(super) fn create(work: &mut Work<'_>, command: CreateOrganization) -> Decided {
+pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -> Decided {
     let CreateOrganization { org_id, display_name, quotas } = command;
     if let Err(invalid) = OrgId::parse(org_id.as_str()) {
         return refuse(RefusalKind::Invalid, code::INVALID_ORG_ID, invalid.0);
@@ -56,7 +56,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateOrganization) -> Decide
 }
 
 /// Updates an organization. Lowering a quota below current usage deletes nothing, but blocks additions.
-pub(super) fn update(work: &mut Work<'_>, command: UpdateOrganization) -> Decided {
+pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateOrganization) -> Decided {
     let mut row = existing(work, &command.org_id)?;
     let organization = &mut row.organization;
     check_revision(command.expected_revision, organization.revision)?;
@@ -74,7 +74,7 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateOrganization) -> Decide
 ///
 /// The organization's counters row is kept with its usage reset, because an organization re-created with
 /// the same ID must not reuse sequences that consumers have seen. Its audit chain is kept too.
-pub(super) fn delete(work: &mut Work<'_>, command: &DeleteOrganization) -> Decided {
+pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) -> Decided {
     let org = &command.org_id;
     let OrganizationRow { organization, audit_head } = existing(work, org)?;
     check_revision(command.expected_revision, organization.revision)?;
@@ -108,7 +108,7 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteOrganization) -> Decid
 
 /// Finds another organization whose ID differs only in case. Organizations from before version 6 aren't in
 /// the name index, so the common capitalizations are also checked.
-fn spelt_otherwise(work: &Work<'_>, org: &OrgId) -> Result<Option<String>, ReadError> {
+fn spelt_otherwise(work: &ApplyContext<'_>, org: &OrgId) -> Result<Option<String>, ReadError> {
     if let Some(id) = work.rows.get(Space::OrganizationName, &keys::organization_name(org))? {
         return Ok(Some(String::from_utf8_lossy(&id).into_owned()));
     }
@@ -124,12 +124,12 @@ fn spelt_otherwise(work: &Work<'_>, org: &OrgId) -> Result<Option<String>, ReadE
     Ok(None)
 }
 
-fn existing(work: &Work<'_>, org: &OrgId) -> Decided<OrganizationRow> {
+fn existing(work: &ApplyContext<'_>, org: &OrgId) -> Decided<OrganizationRow> {
     let row = query::organization_row(&work.rows, org)?;
     found(row, || format!("organization '{}'", shown(org.as_str())))
 }
 
-fn write(work: &mut Work<'_>, row: OrganizationRow) -> Decided {
+fn write(work: &mut ApplyContext<'_>, row: OrganizationRow) -> Decided {
     let key = keys::organization(&row.organization.org_id);
     work.rows.put_record(Space::Organization, key, &row)?;
     work.effects.configuration = true;

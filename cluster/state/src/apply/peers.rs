@@ -1,6 +1,6 @@
 //! Records where mesh nodes were last seen, so that the next leader can dial them immediately.
 
-use super::work::{Decided, Work, refuse};
+use super::work::{ApplyContext, Decided, refuse};
 use crate::command::{PEERS_PER_COMMAND_MAX, RememberPeers};
 use crate::ids::{AppId, OrgId};
 use crate::keys;
@@ -13,7 +13,7 @@ use crate::space::Space;
 const PEER_ID_BYTES: usize = 64;
 
 /// Stores peers, evicting the least recently seen ones above the limit.
-pub(super) fn remember(work: &mut Work<'_>, command: RememberPeers) -> Decided {
+pub(super) fn remember(work: &mut ApplyContext<'_>, command: RememberPeers) -> Decided {
     let RememberPeers { org_id, app_id, peers, .. } = command;
     if peers.len() > PEERS_PER_COMMAND_MAX {
         return refuse(
@@ -39,7 +39,7 @@ pub(super) fn remember(work: &mut Work<'_>, command: RememberPeers) -> Decided {
 }
 
 /// Evicts the oldest disconnected peers above the limit. Scans all peers, so it runs only when one is added.
-fn forget_oldest(work: &mut Work<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+fn forget_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
     let mut seen: Vec<(u64, String)> = Vec::new();
     let epoch = query::epoch(&work.rows)?.map(|current| current.epoch);
     let mut connected = 0;

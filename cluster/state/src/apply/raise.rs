@@ -1,6 +1,6 @@
 //! Raises the cluster's version, and migrates the rows that the new version stores differently.
 
-use super::work::{Decided, Work};
+use super::work::{ApplyContext, Decided};
 use super::{audit, documents, formation, settings, slots};
 use crate::command::{ACCESS_FROM, Actor, DELIVERY_FROM, RaiseVersion};
 use crate::outcome::Outcome;
@@ -8,7 +8,7 @@ use crate::query;
 use crate::record::{AuditAction, ClusterSettings};
 
 /// Raises the version; never lowers it.
-pub(super) fn raise(work: &mut Work<'_>, actor: &Actor, command: &RaiseVersion) -> Decided {
+pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseVersion) -> Decided {
     let Some(settings) = query::settings(&work.rows)? else {
         return Ok(settings::not_initialized().into());
     };

@@ -3,7 +3,7 @@
 
 use super::audit;
 use super::settings;
-use super::work::{Decided, Work, found, refuse, shown};
+use super::work::{ApplyContext, Decided, found, refuse, shown};
 use crate::command::{
     Actor, BeginRewrap, ExportCredentials, REWRAP_LATE_WRITES_MS, REWRAP_ROWS_PER_SECOND,
     ReportKeys, RewrapSecrets, RewrappedRow,
@@ -19,7 +19,7 @@ use crate::space::{SEALED, Space};
 const KEYS_PER_NODE_MAX: usize = 16;
 
 /// Records which keys a node can use.
-pub(super) fn report(work: &mut Work<'_>, command: ReportKeys) -> Decided {
+pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportKeys) -> Decided {
     let ReportKeys { node, keys: names } = command;
     if names.len() > KEYS_PER_NODE_MAX {
         let detail = format!("a node may name {KEYS_PER_NODE_MAX} keys, not {}", names.len());
@@ -32,7 +32,7 @@ pub(super) fn report(work: &mut Work<'_>, command: ReportKeys) -> Decided {
 }
 
 /// Starts rewrapping all secrets under a key.
-pub(super) fn begin(work: &mut Work<'_>, command: BeginRewrap) -> Decided {
+pub(super) fn begin(work: &mut ApplyContext<'_>, command: BeginRewrap) -> Decided {
     let BeginRewrap { key, key_check, rows_per_second, total } = command;
     if !REWRAP_ROWS_PER_SECOND.contains(&rows_per_second) {
         let (least, most) = (REWRAP_ROWS_PER_SECOND.start(), REWRAP_ROWS_PER_SECOND.end());
@@ -58,7 +58,7 @@ pub(super) fn begin(work: &mut Work<'_>, command: BeginRewrap) -> Decided {
 }
 
 /// Applies a credentials export, whose only effect is its audit entry.
-pub(super) fn export(work: &mut Work<'_>, command: &ExportCredentials) -> Decided {
+pub(super) fn export(work: &mut ApplyContext<'_>, command: &ExportCredentials) -> Decided {
     let ExportCredentials { org_id, app_id } = command;
     found(query::formation(&work.rows, org_id, app_id)?, || {
         format!("formation '{}/{}'", shown(org_id.as_str()), shown(app_id.as_str()))
@@ -67,7 +67,11 @@ pub(super) fn export(work: &mut Work<'_>, command: &ExportCredentials) -> Decide
 }
 
 /// Replaces envelopes and advances the rewrap's position.
-pub(super) fn rewrap(work: &mut Work<'_>, actor: &Actor, command: RewrapSecrets) -> Decided {
+pub(super) fn rewrap(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    command: RewrapSecrets,
+) -> Decided {
     let under_way = query::key_rewrap(&work.rows)?
         .filter(|rewrap| rewrap.index == command.rewrap && rewrap.finished_at.is_none());
     let Some(mut rewrap) = under_way else {
@@ -92,7 +96,7 @@ pub(super) fn rewrap(work: &mut Work<'_>, actor: &Actor, command: RewrapSecrets)
 
 /// Finishes the rewrap if this pass found nothing and no late writes can still arrive. Otherwise starts the
 /// next pass.
-fn end_pass(work: &mut Work<'_>, actor: &Actor, rewrap: &mut KeyRewrap) -> Decided<()> {
+fn end_pass(work: &mut ApplyContext<'_>, actor: &Actor, rewrap: &mut KeyRewrap) -> Decided<()> {
     let now = work.entry.now;
     if rewrap.found == 0 && rewrap.pass_began_at >= rewrap.began_at + REWRAP_LATE_WRITES_MS {
         rewrap.finished_at = Some(now);
@@ -109,7 +113,7 @@ fn end_pass(work: &mut Work<'_>, actor: &Actor, rewrap: &mut KeyRewrap) -> Decid
 
 /// Replaces an envelope unless the row changed since being read; returns whether the envelope was
 /// replaced.
-fn replace(work: &mut Work<'_>, row: RewrappedRow) -> Decided<bool> {
+fn replace(work: &mut ApplyContext<'_>, row: RewrappedRow) -> Decided<bool> {
     let Some(space) = Space::from_byte(row.space).filter(|space| SEALED.contains(space)) else {
         let detail = format!("space {} holds no sealed secrets", row.space);
         return refuse(RefusalKind::Invalid, code::INVALID_SETTINGS, detail);
@@ -123,7 +127,7 @@ fn replace(work: &mut Work<'_>, row: RewrappedRow) -> Decided<bool> {
     Ok(true)
 }
 
-fn write(work: &mut Work<'_>, rewrap: &KeyRewrap) -> Decided<()> {
+fn write(work: &mut ApplyContext<'_>, rewrap: &KeyRewrap) -> Decided<()> {
     work.effects.configuration = true;
     Ok(work.rows.put_record(Space::Cluster, keys::cluster(ClusterKey::Rewrap), rewrap)?)
 }

@@ -1,7 +1,7 @@
 //! Applies the commands that write the cluster's settings.
 
 use super::audit;
-use super::work::{Decided, Work, refuse};
+use super::work::{ApplyContext, Decided, refuse};
 use crate::command::{Actor, IDEMPOTENCY_RETENTION_MS, InitializeCluster, UpdateSettings};
 use crate::keys;
 use crate::outcome::{Outcome, Refusal, RefusalKind, code};
@@ -11,7 +11,7 @@ use crate::space::Space;
 
 /// Writes the initial settings. Repeating it is a no-op.
 pub(super) fn initialize(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     actor: &Actor,
     command: &InitializeCluster,
 ) -> Decided {
@@ -25,7 +25,7 @@ pub(super) fn initialize(
 }
 
 /// Validates and stores the settings that the command specifies; the others are unchanged.
-pub(super) fn update(work: &mut Work<'_>, command: &UpdateSettings) -> Decided {
+pub(super) fn update(work: &mut ApplyContext<'_>, command: &UpdateSettings) -> Decided {
     let Some(mut settings) = query::settings(&work.rows)? else {
         return Ok(not_initialized().into());
     };
@@ -60,7 +60,7 @@ pub(super) fn update(work: &mut Work<'_>, command: &UpdateSettings) -> Decided {
 }
 
 /// Writes the settings and notifies the workers that watch them.
-pub(super) fn write(work: &mut Work<'_>, settings: &ClusterSettings) -> Decided<()> {
+pub(super) fn write(work: &mut ApplyContext<'_>, settings: &ClusterSettings) -> Decided<()> {
     work.effects.configuration = true;
     work.effects.settings = true;
     Ok(work.rows.put_record(Space::Cluster, keys::cluster(ClusterKey::Settings), settings)?)

@@ -1,6 +1,6 @@
 //! Sinks, their credentials and their start positions.
 
-use super::work::{Decided, Work, check_revision, found, refuse, shown};
+use super::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
 use super::{cascade, cursors, sink_history, version};
 use crate::command::{CreateSink, DELIVERY_FROM, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 use crate::ids::{DOCUMENT_KEY_BYTES_MAX, NAME_BYTES_MAX, OrgId, SinkId};
@@ -14,7 +14,7 @@ use crate::record::{
 use crate::space::Space;
 
 /// Creates an enabled sink with its cursor.
-pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
+pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decided {
     let CreateSink {
         org_id,
         sink_id,
@@ -74,7 +74,7 @@ pub(super) fn create(work: &mut Work<'_>, command: CreateSink) -> Decided {
 }
 
 /// Updates a sink.
-pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
+pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decided {
     let UpdateSink {
         org_id,
         sink_id,
@@ -122,21 +122,21 @@ pub(super) fn update(work: &mut Work<'_>, command: UpdateSink) -> Decided {
 }
 
 /// Re-enables a halted sink.
-pub(super) fn resume(work: &mut Work<'_>, sink: Sink) -> Decided {
+pub(super) fn resume(work: &mut ApplyContext<'_>, sink: Sink) -> Decided {
     cursors::catch_up_with_trimming(work, &sink.org_id, &sink.sink_id)?;
     sink_history::begin_anew(work, &sink)?;
     write(work, Sink { enabled: true, halt: None, ..sink })
 }
 
 /// Stops delivery to a sink, which then no longer blocks journal trimming.
-pub(super) fn halt(work: &mut Work<'_>, sink: Sink, cause: HaltCause) -> Decided {
+pub(super) fn halt(work: &mut ApplyContext<'_>, sink: Sink, cause: HaltCause) -> Decided {
     let is_noted = version::current(&work.rows)? >= DELIVERY_FROM;
     let halt = is_noted.then_some(Halt { cause, since: work.entry.now });
     write(work, Sink { enabled: false, halt, ..sink })
 }
 
 /// Moves a sink's cursor. The sink gets a new revision, so that the leader restarts its worker.
-pub(super) fn seek(work: &mut Work<'_>, command: &SeekSink) -> Decided {
+pub(super) fn seek(work: &mut ApplyContext<'_>, command: &SeekSink) -> Decided {
     let SeekSink { org_id, sink_id, expected_revision, to } = command;
     let sink = existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
@@ -149,7 +149,7 @@ pub(super) fn seek(work: &mut Work<'_>, command: &SeekSink) -> Decided {
 }
 
 /// Deletes a sink with its credentials, cursor and dead letters.
-pub(super) fn delete(work: &mut Work<'_>, command: &DeleteSink) -> Decided {
+pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decided {
     let DeleteSink { org_id, sink_id, expected_revision } = command;
     let sink = existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
@@ -167,13 +167,13 @@ pub(super) fn delete(work: &mut Work<'_>, command: &DeleteSink) -> Decided {
 }
 
 /// Returns a sink, or rejects the command.
-pub(super) fn existing(work: &Work<'_>, org: &OrgId, sink: &SinkId) -> Decided<Sink> {
+pub(super) fn existing(work: &ApplyContext<'_>, org: &OrgId, sink: &SinkId) -> Decided<Sink> {
     let record = query::sink(&work.rows, org, sink)?;
     found(record, || format!("sink '{}/{}'", shown(org.as_str()), shown(sink.as_str())))
 }
 
 /// Sets a sink's name, which must be unique in its organization. An empty name removes the existing one.
-fn rename(work: &Work<'_>, sink: &mut Sink, name: String) -> Decided<()> {
+fn rename(work: &ApplyContext<'_>, sink: &mut Sink, name: String) -> Decided<()> {
     if name.len() > NAME_BYTES_MAX {
         let detail = format!("a sink's name may have {NAME_BYTES_MAX} bytes, not {}", name.len());
         return refuse(RefusalKind::Invalid, code::INVALID_DISPLAY_NAME, detail);
@@ -193,7 +193,7 @@ fn rename(work: &Work<'_>, sink: &mut Sink, name: String) -> Decided<()> {
     Ok(())
 }
 
-fn write(work: &mut Work<'_>, mut sink: Sink) -> Decided {
+fn write(work: &mut ApplyContext<'_>, mut sink: Sink) -> Decided {
     sink.revision = work.entry.index;
     sink.changed = work.last_change()?;
     work.rows.put_record(Space::Sink, keys::sink(&sink.org_id, &sink.sink_id), &sink)?;
@@ -205,7 +205,7 @@ fn write(work: &mut Work<'_>, mut sink: Sink) -> Decided {
 /// Stores a sink's credentials. They are encrypted for one record version, so only one of two concurrent
 /// writers succeeds, and an older envelope can't be replayed.
 fn write_credentials(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     record: &mut Sink,
     credentials: SealedSecret,
 ) -> Decided<()> {

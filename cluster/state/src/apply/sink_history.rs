@@ -1,6 +1,6 @@
 //! Keeps a sink's latest delivery attempts and its current failure.
 
-use super::work::{Decided, Work};
+use super::work::{ApplyContext, Decided};
 use super::{cursors, version};
 use crate::command::DELIVERY_FROM;
 use crate::keys;
@@ -9,7 +9,7 @@ use crate::record::{ATTEMPTS_KEPT, Attempt, Sink, Trouble};
 use crate::space::Space;
 
 /// Clears a sink's failure state after an operator has intervened.
-pub(super) fn begin_anew(work: &mut Work<'_>, sink: &Sink) -> Decided<()> {
+pub(super) fn begin_anew(work: &mut ApplyContext<'_>, sink: &Sink) -> Decided<()> {
     if version::current(&work.rows)? < DELIVERY_FROM {
         return Ok(());
     }
@@ -18,7 +18,7 @@ pub(super) fn begin_anew(work: &mut Work<'_>, sink: &Sink) -> Decided<()> {
 
 /// Adds attempts to the history. Without `trouble`, a failing or halted sink counts as recovered.
 pub(super) fn note(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     sink: &Sink,
     attempts: Vec<Attempt>,
     trouble: Option<Trouble>,

@@ -2,7 +2,7 @@
 
 use super::overlay::Overlay;
 use super::version;
-use super::work::{Decided, Work, refuse};
+use super::work::{ApplyContext, Decided, refuse};
 use crate::command::{
     Command, PART_BYTES_MAX, STAGED_BYTES_MAX, STAGED_PARTS_MAX, SavedForm, SequencedEvent,
     StagePart,
@@ -58,7 +58,7 @@ pub(super) fn forget(rows: &mut Overlay<'_>, parts: Vec<Vec<u8>>) -> Result<(), 
 }
 
 /// Stores one part. Staging the same part again overwrites it.
-pub(super) fn stage(work: &mut Work<'_>, command: StagePart) -> Decided {
+pub(super) fn stage(work: &mut ApplyContext<'_>, command: StagePart) -> Decided {
     let StagePart { org_id, app_id, document, id, part, bytes, .. } = command;
     check_document_key(&document)?;
     if part >= STAGED_PARTS_MAX || bytes.is_empty() || bytes.len() > PART_BYTES_MAX {
@@ -75,7 +75,7 @@ pub(super) fn stage(work: &mut Work<'_>, command: StagePart) -> Decided {
 
 /// Concatenates staged parts, verifies them against their ID, and deletes them.
 pub(super) fn take(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     (org, app, document): (&OrgId, &AppId, &DocumentKey),
     id: &Hash32,
     parts: u32,

@@ -1,6 +1,6 @@
 //! Trimming the journal up to the slowest enabled sink.
 
-use super::work::{Decided, Work, refuse};
+use super::work::{ApplyContext, Decided, refuse};
 use crate::command::TrimJournal;
 use crate::keys;
 use crate::outcome::{Outcome, RefusalKind, code};
@@ -14,7 +14,7 @@ const TRIMMED_ROWS_MAX: u64 = 256;
 const TRIMMED_BYTES_MAX: u64 = 8 << 20;
 
 /// Deletes the oldest rows up to `through`.
-pub(super) fn trim(work: &mut Work<'_>, command: &TrimJournal) -> Decided {
+pub(super) fn trim(work: &mut ApplyContext<'_>, command: &TrimJournal) -> Decided {
     let TrimJournal { org_id, through, .. } = command;
     work.parent_organization(org_id)?;
     let mut sinks = query::sinks(&work.rows, org_id, None, usize::MAX)?;

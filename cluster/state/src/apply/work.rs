@@ -21,7 +21,7 @@ pub(super) struct Entry {
 }
 
 /// A command being applied.
-pub(super) struct Work<'w> {
+pub(super) struct ApplyContext<'w> {
     /// All rows, including this command's changes.
     pub(super) rows: Overlay<'w>,
     /// The position and time of the command's entry.
@@ -59,10 +59,10 @@ pub(super) fn attempt(
     overlay: &mut Overlay<'_>,
     entry: Entry,
     principal: &str,
-    decide: impl FnOnce(&mut Work<'_>) -> Decided,
+    decide: impl FnOnce(&mut ApplyContext<'_>) -> Decided,
 ) -> Result<(Outcome, Effects), ApplyError> {
     let mut work =
-        Work { rows: Overlay::new(overlay), entry, effects: Effects::default(), principal };
+        ApplyContext { rows: Overlay::new(overlay), entry, effects: Effects::default(), principal };
     match decide(&mut work) {
         Ok(outcome) => {
             let effects = work.effects;
@@ -75,7 +75,7 @@ pub(super) fn attempt(
     }
 }
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     /// Returns the last-change metadata for records that this command writes; `None` while the cluster may
     /// include older builds, which don't record it.
     pub(super) fn last_change(&self) -> Result<Option<LastChange>, ReadError> {

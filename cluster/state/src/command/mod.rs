@@ -9,13 +9,13 @@
 mod access;
 mod audit;
 mod certificate;
+mod dead_letter;
 mod delivery;
 mod enrollment;
 mod formation;
 mod job;
 mod journal;
 mod leader;
-mod letter;
 mod membership;
 mod organization;
 mod rule;
@@ -34,6 +34,10 @@ pub use audit::{AccessRecord, RecordAccesses, ReportForwarding, SetForwarding, S
 pub use certificate::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
 };
+pub use dead_letter::{
+    DiscardLetters, LetterReport, REPORT_ENTRIES_MAX, RedriveLetters, Refused, SettleLetters,
+    StagedLetter,
+};
 pub use delivery::{ReportSink, SinkNews};
 pub use enrollment::{
     CreateToken, DeleteToken, DenyEnrollment, ReopenEnrollment, RequestEnrollment, RevokeToken,
@@ -47,10 +51,6 @@ pub use journal::{
 pub use leader::{
     ClaimEpoch, CommitCursors, CursorAdvance, Fence, PEERS_PER_COMMAND_MAX, RaiseVersion,
     RememberPeers, TrimJournal,
-};
-pub use letter::{
-    DiscardLetters, LetterReport, REPORT_ENTRIES_MAX, RedriveLetters, Refused, SettleLetters,
-    StagedLetter,
 };
 pub use membership::{MemberRecord, MembershipChange, RecordMembership};
 pub use organization::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};

@@ -7,13 +7,13 @@
 mod access;
 mod audit;
 mod cluster;
+mod dead_letter;
 mod document;
 mod enrollment;
 mod evidence;
 mod formation;
 mod job;
 mod journal;
-mod letter;
 mod membership;
 mod organization;
 mod rule;
@@ -31,6 +31,7 @@ pub use audit::{
     audited_organizations, founding_entry, scan_audit, verify_audit,
 };
 pub use cluster::{clock, epoch, idempotency_record, is_initialized, origin, settings};
+pub use dead_letter::{letter, letter_event, letters};
 pub use document::{
     DocumentContent, arrival, change_hashes, device_name, document, document_content, documents,
     documents_changed_after, has_change, scan_documents,
@@ -52,7 +53,6 @@ pub use journal::{
     JournalBounds, JournalledEvent, journal_bounds, journal_events, journal_organizations,
     journal_row, observed_after, sequence_at,
 };
-pub use letter::{letter, letter_event, letters};
 pub use membership::{removed_node, removed_nodes};
 pub use organization::{counters, has_organization, organization, organization_row, organizations};
 pub use rule::{has_provider, rules, rules_revision};

@@ -6,6 +6,7 @@ mod certificate;
 mod checkpoint;
 mod cluster;
 mod credential;
+mod dead_letter;
 mod delivery;
 mod divergence;
 mod document;
@@ -16,7 +17,6 @@ mod idempotency;
 mod job;
 mod journal;
 mod last_change;
-mod letter;
 mod membership;
 mod organization;
 mod provider;
@@ -39,6 +39,10 @@ pub use cluster::{
 pub use credential::{
     API_TOKENS_MAX, ApiToken, Holder, SESSION_IDLE_MS, SESSION_LIFE_MS, SESSIONS_PER_PRINCIPAL_MAX,
     Session, TimedHash,
+};
+pub use dead_letter::{
+    ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, LETTER_BYTES_MAX, LETTERS_MAX, LetterChoice,
+    LetterCount, LetterState,
 };
 pub use delivery::{ATTEMPTS_KEPT, Attempt, Halt, HaltCause, SinkHistory, Trouble};
 pub use divergence::{
@@ -63,10 +67,6 @@ pub use journal::{
     EventKind, EventRun, JournalEvent, JournalRow, Provenance, RunEvent, Wrapping, event_id,
 };
 pub use last_change::LastChange;
-pub use letter::{
-    ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, LETTER_BYTES_MAX, LETTERS_MAX, LetterChoice,
-    LetterCount, LetterState,
-};
 pub use membership::RemovedNode;
 pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, OrganizationRow};
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};

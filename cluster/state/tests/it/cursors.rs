@@ -144,7 +144,7 @@ fn one_trim_deletes_a_bounded_number_of_rows() {
 
 #[test]
 fn before_version_6_a_disabled_sink_resumes_at_the_oldest_event_left() {
-    let mut cluster = crate::letters::journalled_in(Cluster::with_acme_at(5));
+    let mut cluster = crate::dead_letters::journalled_in(Cluster::with_acme_at(5));
     commit(&mut cluster, 1, &[(4, 6), (8, 8)]);
     cluster.done(make::enable_sink("acme", "S1", false));
     cluster.done(make::trim(cluster.fence(), "acme", 3));

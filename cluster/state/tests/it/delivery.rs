@@ -5,7 +5,7 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::*;
 
-use crate::letters::{cursor, journalled, journalled_in};
+use crate::dead_letters::{cursor, journalled, journalled_in};
 use crate::support::Cluster;
 use crate::support::make::{self, org, sink_id};
 

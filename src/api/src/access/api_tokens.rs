@@ -9,8 +9,8 @@ use utoipa_axum::routes;
 
 use super::listing::{self, OwnerQuery};
 use crate::Api;
-use crate::request::{Ask, Body, BodyOrNothing, Empty, Ids, Order, PageQuery};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Empty, Ids, OptionalBody, PageQuery, ReadRequest, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::api_tokens::{ApiTokenBody, ApiTokenRotation, ApiTokenView};
 use crate::shapes::grants;
 
@@ -21,9 +21,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(delete_api_token))
 }
 
-fn with_secret(reply: Reply<MadeApiToken>) -> Shown<ApiTokenView> {
+fn with_secret(reply: Reply<MadeApiToken>) -> ApiResponse<ApiTokenView> {
     let revision = reply.value.0.stamp.revision;
-    let shown = Shown::of(reply, ApiTokenView::from);
+    let shown = ApiResponse::of(reply, ApiTokenView::from);
     shown.tagged(revision).secret()
 }
 
@@ -35,7 +35,10 @@ fn with_secret(reply: Reply<MadeApiToken>) -> Shown<ApiTokenView> {
     params(OwnerQuery, PageQuery),
     responses((status = 200, body = [ApiTokenView]))
 )]
-async fn list_api_tokens(State(api): State<Api>, ask: Ask<Listing>) -> Answer<Vec<ApiTokenView>> {
+async fn list_api_tokens(
+    State(api): State<Api>,
+    ask: ReadRequest<Listing>,
+) -> HandlerResult<Vec<ApiTokenView>> {
     let reply = api.service.api_tokens(&ask.call, &ask.parameters).await?;
     Ok(listing::page("/access/tokens", &ask.parameters, reply, |token| token.id.clone()))
 }
@@ -50,9 +53,9 @@ async fn list_api_tokens(State(api): State<Api>, ask: Ask<Listing>) -> Answer<Ve
 )]
 async fn create_api_token(
     State(api): State<Api>,
-    order: Order<Body<ApiTokenBody>>,
-) -> Answer<ApiTokenView> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<ApiTokenBody>>,
+) -> HandlerResult<ApiTokenView> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let new = NewApiToken {
         grant: grants::grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?,
         name: body.name,
@@ -75,9 +78,9 @@ async fn create_api_token(
 async fn rotate_api_token(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: Order<BodyOrNothing<ApiTokenRotation>>,
-) -> Answer<ApiTokenView> {
-    let Order { call, body: BodyOrNothing(body), expected_revision, .. } = order;
+    order: WriteRequest<OptionalBody<ApiTokenRotation>>,
+) -> HandlerResult<ApiTokenView> {
+    let WriteRequest { call, body: OptionalBody(body), expected_revision, .. } = order;
     let rotated = api.service.rotate_api_token(
         &call,
         &id,
@@ -98,7 +101,7 @@ async fn rotate_api_token(
 async fn delete_api_token(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: Order<Empty>,
-) -> Answer<()> {
-    Ok(Shown::nothing(api.service.delete_api_token(&order.call, &id).await?))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<()> {
+    Ok(ApiResponse::nothing(api.service.delete_api_token(&order.call, &id).await?))
 }

@@ -5,8 +5,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
-use crate::request::{Ask, Body, Empty, Ids, Order};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::approvals::{ActApprovalBody, ApprovalView, TwoPersonRule};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -27,10 +27,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn get_two_person_rule(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: Ask<()>,
-) -> Answer<TwoPersonRule> {
-    Ok(Shown::of(api.service.two_person_rule(&ask.call, &org).await?, |enabled| TwoPersonRule {
-        enabled,
+    ask: ReadRequest<()>,
+) -> HandlerResult<TwoPersonRule> {
+    Ok(ApiResponse::of(api.service.two_person_rule(&ask.call, &org).await?, |enabled| {
+        TwoPersonRule { enabled }
     }))
 }
 
@@ -45,10 +45,10 @@ async fn get_two_person_rule(
 async fn set_two_person_rule(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<TwoPersonRule>>,
-) -> Answer<TwoPersonRule> {
+    order: WriteRequest<Body<TwoPersonRule>>,
+) -> HandlerResult<TwoPersonRule> {
     let reply = api.service.set_two_person_rule(&order.call, &org, order.body.0.enabled).await?;
-    Ok(Shown::of(reply, |enabled| TwoPersonRule { enabled }))
+    Ok(ApiResponse::of(reply, |enabled| TwoPersonRule { enabled }))
 }
 
 /// Lists the open approval requests, oldest first. There are at most 100.
@@ -61,9 +61,9 @@ async fn set_two_person_rule(
 async fn list_approvals(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: Ask<()>,
-) -> Answer<Vec<ApprovalView>> {
-    Ok(Shown::of(api.service.approvals(&ask.call, &org).await?, |open| {
+    ask: ReadRequest<()>,
+) -> HandlerResult<Vec<ApprovalView>> {
+    Ok(ApiResponse::of(api.service.approvals(&ask.call, &org).await?, |open| {
         open.into_iter().map(Into::into).collect()
     }))
 }
@@ -79,12 +79,12 @@ async fn list_approvals(
 async fn request_approval(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<ActApprovalBody>>,
-) -> Answer<ApprovalView> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<ActApprovalBody>>,
+) -> HandlerResult<ApprovalView> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let reply = api.service.request_approval(&call, &org, body.act.read()?, body.reason).await?;
     let location = format!("/orgs/{org}/approvals/{}", reply.value.id.id);
-    Ok(Shown::of(reply, Into::into).created(&location))
+    Ok(ApiResponse::of(reply, Into::into).created(&location))
 }
 
 /// Approves another person's request.
@@ -97,9 +97,9 @@ async fn request_approval(
 async fn approve_act(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<ApprovalView> {
-    Ok(Shown::of(api.service.approve_act(&order.call, &org, &id).await?, Into::into))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<ApprovalView> {
+    Ok(ApiResponse::of(api.service.approve_act(&order.call, &org, &id).await?, Into::into))
 }
 
 /// Withdraws or denies an approval request.
@@ -112,7 +112,7 @@ async fn approve_act(
 async fn delete_approval(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<()> {
-    Ok(Shown::nothing(api.service.delete_approval(&order.call, &org, &id).await?))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<()> {
+    Ok(ApiResponse::nothing(api.service.delete_approval(&order.call, &org, &id).await?))
 }

@@ -6,8 +6,8 @@ use peat_gateway_control::{Error, Page, Reply};
 use peat_gateway_state::ids::ScopedId;
 use utoipa::IntoParams;
 
-use crate::request::{PageQuery, Pairs, Parameters, cursor_after};
-use crate::response::Shown;
+use crate::request::{PageQuery, Parameters, QueryPairs, cursor_after};
+use crate::response::ApiResponse;
 
 /// Filters a listing by owner.
 #[derive(IntoParams)]
@@ -18,7 +18,7 @@ pub(super) struct OwnerQuery {
 }
 
 impl Parameters for Listing {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
         let owner = OwnerQuery { org_id: pairs.take("org_id") };
         let PageQuery { limit, cursor } = PageQuery::take(pairs, headers)?;
         Ok(Self { org_id: owner.org_id, after: cursor, limit })
@@ -31,7 +31,7 @@ pub(super) fn page<T, V: From<T>>(
     listing: &Listing,
     reply: Reply<Page<T>>,
     id: fn(&T) -> ScopedId,
-) -> Shown<Vec<V>> {
+) -> ApiResponse<Vec<V>> {
     let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
         let owner = listing.org_id.as_ref().map(|org| format!("org_id={org}&")).unwrap_or_default();
         format!(
@@ -40,5 +40,5 @@ pub(super) fn page<T, V: From<T>>(
             cursor_after(&id(last).to_string())
         )
     });
-    Shown::of(reply, |page| page.items.into_iter().map(V::from).collect()).followed_by(next)
+    ApiResponse::of(reply, |page| page.items.into_iter().map(V::from).collect()).followed_by(next)
 }

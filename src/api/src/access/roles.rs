@@ -10,8 +10,8 @@ use utoipa_axum::routes;
 
 use super::listing::{self, OwnerQuery};
 use crate::Api;
-use crate::request::{Ask, Body, Empty, Ids, Order, PageQuery};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Empty, Ids, PageQuery, ReadRequest, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::grants::{self, invalid};
 use crate::shapes::roles::{
     AccessQuestion, AccessVerdict, BindingBody, BindingView, RoleView, SubjectKind,
@@ -32,7 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     tag = "access",
     responses((status = 200, body = [RoleView]))
 )]
-async fn list_roles(_: Ask<()>) -> Json<Vec<RoleView>> {
+async fn list_roles(_: ReadRequest<()>) -> Json<Vec<RoleView>> {
     Json(Role::ALL.iter().copied().map(RoleView::from).collect())
 }
 
@@ -44,7 +44,10 @@ async fn list_roles(_: Ask<()>) -> Json<Vec<RoleView>> {
     params(OwnerQuery, PageQuery),
     responses((status = 200, body = [BindingView]))
 )]
-async fn list_bindings(State(api): State<Api>, ask: Ask<Listing>) -> Answer<Vec<BindingView>> {
+async fn list_bindings(
+    State(api): State<Api>,
+    ask: ReadRequest<Listing>,
+) -> HandlerResult<Vec<BindingView>> {
     let reply = api.service.role_bindings(&ask.call, &ask.parameters).await?;
     Ok(listing::page("/access/bindings", &ask.parameters, reply, RoleBinding::id))
 }
@@ -59,9 +62,9 @@ async fn list_bindings(State(api): State<Api>, ask: Ask<Listing>) -> Answer<Vec<
 )]
 async fn create_binding(
     State(api): State<Api>,
-    order: Order<Body<BindingBody>>,
-) -> Answer<BindingView> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<BindingBody>>,
+) -> HandlerResult<BindingView> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let grant = grants::grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?;
     let provider = ScopedId::parse(body.subject.provider.trim())
         .map_err(invalid("invalid_provider", "/subject/provider"))?;
@@ -70,11 +73,14 @@ async fn create_binding(
         SubjectKind::Group => Grantee::group(provider, body.subject.name.trim()),
     };
     if body.dry_run == Some(true) {
-        return Ok(Shown::of(api.service.preview_grant(&call, grantee, grant).await?, Into::into));
+        return Ok(ApiResponse::of(
+            api.service.preview_grant(&call, grantee, grant).await?,
+            Into::into,
+        ));
     }
     let reply = api.service.grant_role(&call, grantee, grant).await?;
     let location = format!("/access/bindings/{}", reply.value.id());
-    Ok(Shown::of(reply, Into::into).created(&location))
+    Ok(ApiResponse::of(reply, Into::into).created(&location))
 }
 
 /// Revokes a role. Takes effect immediately on every node.
@@ -87,9 +93,9 @@ async fn create_binding(
 async fn delete_binding(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: Order<Empty>,
-) -> Answer<()> {
-    Ok(Shown::nothing(api.service.withdraw_role(&order.call, &id).await?))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<()> {
+    Ok(ApiResponse::nothing(api.service.withdraw_role(&order.call, &id).await?))
 }
 
 /// Checks whether a user has a permission, and explains why. Makes no changes.
@@ -102,12 +108,12 @@ async fn delete_binding(
 )]
 async fn check_access(
     State(api): State<Api>,
-    order: Order<Body<AccessQuestion>>,
-) -> Answer<AccessVerdict> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<AccessQuestion>>,
+) -> HandlerResult<AccessVerdict> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let question = body.parse()?;
     let operation = question.operation;
-    Ok(Shown::of(api.service.try_out(&call, question).await?, |verdict| {
+    Ok(ApiResponse::of(api.service.try_out(&call, question).await?, |verdict| {
         AccessVerdict::of(operation, verdict)
     }))
 }

@@ -14,9 +14,10 @@ use crate::auth::BACKGROUND;
 use crate::bearer::bearer;
 use crate::origin::Origin;
 use crate::request::{
-    Ask, BodyOrNothing, Empty, Ids, Order, PageQuery, Pairs, Parameters, invalid_parameter,
+    Empty, Ids, OptionalBody, PageQuery, Parameters, QueryPairs, ReadRequest, WriteRequest,
+    invalid_parameter,
 };
-use crate::response::{Answer, Shown};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::sessions::{OpenSessionView, SessionView, SignOutBody};
 use crate::{Api, cookie};
 
@@ -36,7 +37,7 @@ struct MineQuery {
 }
 
 impl Parameters for (MineQuery, Listing) {
-    fn take(pairs: &mut Pairs, headers: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
         let mine = pairs.take("mine").map(|text| text.parse()).transpose();
         let mine = mine.map_err(|_| invalid_parameter("mine", "must be true or false"))?;
         Ok((MineQuery { mine }, Listing::take(pairs, headers)?))
@@ -53,10 +54,10 @@ impl Parameters for (MineQuery, Listing) {
 async fn get_session(
     State(api): State<Api>,
     headers: HeaderMap,
-    ask: Ask<()>,
-) -> Answer<SessionView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<SessionView> {
     let reply = Reply { value: ask.call.caller, index: api.service.applied_index() };
-    Ok(Shown::of(reply, |caller| SessionView::of(&caller, !headers.contains_key(BACKGROUND)))
+    Ok(ApiResponse::of(reply, |caller| SessionView::of(&caller, !headers.contains_key(BACKGROUND)))
         .secret())
 }
 
@@ -71,14 +72,14 @@ async fn create_session(
     State(api): State<Api>,
     Extension(origin): Extension<Origin>,
     headers: HeaderMap,
-    order: Order<Empty>,
-) -> Answer<SessionView> {
+    order: WriteRequest<Empty>,
+) -> HandlerResult<SessionView> {
     let reply =
         api.service.exchange_for_session(&order.call, bearer(&headers).unwrap_or_default()).await?;
     let cookie = cookie::set(&reply.value, &origin);
     let since = Consistency { stale: true, min_index: reply.index, max_staleness: None };
     let caller = api.service.identify(&api.credential(reply.value.clone(), &origin), since).await?;
-    Ok(Shown::of(reply, |_| SessionView::of(&caller, false))
+    Ok(ApiResponse::of(reply, |_| SessionView::of(&caller, false))
         .created("/session")
         .with_cookie(&cookie))
 }
@@ -94,10 +95,10 @@ async fn create_session(
 async fn delete_session(
     State(api): State<Api>,
     Extension(origin): Extension<Origin>,
-    order: Order<BodyOrNothing<SignOutBody>>,
-) -> Answer<()> {
+    order: WriteRequest<OptionalBody<SignOutBody>>,
+) -> HandlerResult<()> {
     let reply = api.service.sign_out(&order.call, order.body.0.everywhere == Some(true)).await?;
-    Ok(Shown::nothing(reply).with_cookie(&cookie::clear(&origin)))
+    Ok(ApiResponse::nothing(reply).with_cookie(&cookie::clear(&origin)))
 }
 
 /// Lists the active sessions and their principals.
@@ -110,8 +111,8 @@ async fn delete_session(
 )]
 async fn list_sessions(
     State(api): State<Api>,
-    ask: Ask<(MineQuery, Listing)>,
-) -> Answer<Vec<OpenSessionView>> {
+    ask: ReadRequest<(MineQuery, Listing)>,
+) -> HandlerResult<Vec<OpenSessionView>> {
     let (MineQuery { mine }, listing) = ask.parameters;
     let reply = match mine {
         Some(true) => api.service.own_sessions(&ask.call).await?,
@@ -130,7 +131,7 @@ async fn list_sessions(
 async fn end_session(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: Order<Empty>,
-) -> Answer<()> {
-    Ok(Shown::nothing(api.service.end_session(&order.call, &id).await?))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<()> {
+    Ok(ApiResponse::nothing(api.service.end_session(&order.call, &id).await?))
 }

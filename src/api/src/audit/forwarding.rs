@@ -9,16 +9,16 @@ use utoipa_axum::routes;
 
 use super::{ChainPath, for_both_chains};
 use crate::Api;
-use crate::request::{Ask, Body, Empty, Ids, Order};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::audit::{ForwardingAnswer, ForwardingBody};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     for_both_chains(routes!(get_audit_forwarding, set_audit_forwarding, end_audit_forwarding))
 }
 
-fn shown(reply: Reply<ForwardingStatus>) -> Shown<ForwardingAnswer> {
-    Shown::of(reply, ForwardingAnswer::from)
+fn shown(reply: Reply<ForwardingStatus>) -> ApiResponse<ForwardingAnswer> {
+    ApiResponse::of(reply, ForwardingAnswer::from)
 }
 
 /// Returns the audit chain's forwarding destination and progress.
@@ -31,8 +31,8 @@ fn shown(reply: Reply<ForwardingStatus>) -> Shown<ForwardingAnswer> {
 async fn get_audit_forwarding(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: Ask<()>,
-) -> Answer<ForwardingAnswer> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<ForwardingAnswer> {
     Ok(shown(api.service.forwarding(&ask.call, path.org_id.as_deref()).await?))
 }
 
@@ -47,8 +47,8 @@ async fn get_audit_forwarding(
 async fn set_audit_forwarding(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    order: Order<Body<ForwardingBody>>,
-) -> Answer<ForwardingAnswer> {
+    order: WriteRequest<Body<ForwardingBody>>,
+) -> HandlerResult<ForwardingAnswer> {
     let Body(ForwardingBody { sink_type, credentials, checkpoints_only, all_chains }) = order.body;
     let settings =
         ForwardingSettings { sink_type: sink_type.stored(), checkpoints_only, all_chains };
@@ -65,8 +65,10 @@ async fn set_audit_forwarding(
 async fn end_audit_forwarding(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    order: Order<Empty>,
-) -> Answer<()> {
+    order: WriteRequest<Empty>,
+) -> HandlerResult<()> {
     let org = path.org_id.as_deref();
-    Ok(Shown::nothing(api.service.end_forwarding(&order.call, org, order.expected_revision).await?))
+    Ok(ApiResponse::nothing(
+        api.service.end_forwarding(&order.call, org, order.expected_revision).await?,
+    ))
 }

@@ -11,8 +11,8 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ask, Empty, Ids, Order};
-use super::response::{Answer, Shown};
+use super::request::{Empty, Ids, ReadRequest, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::audit::{ChainStatusView, ReportView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -68,10 +68,10 @@ pub(super) fn action_names() -> Vec<String> {
 async fn get_audit_entry(
     State(api): State<Api>,
     Ids(path): Ids<EntryPath>,
-    ask: Ask<()>,
-) -> Answer<AuditEntryView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<AuditEntryView> {
     let reply = api.service.audit_entry(&ask.call, path.org_id.as_deref(), path.number).await?;
-    Ok(Shown::of(reply, |entry| entry))
+    Ok(ApiResponse::of(reply, |entry| entry))
 }
 
 /// Returns the audit chain's first and last entry numbers and its latest checkpoint.
@@ -84,10 +84,10 @@ async fn get_audit_entry(
 async fn get_audit_status(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: Ask<()>,
-) -> Answer<ChainStatusView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<ChainStatusView> {
     let reply = api.service.audit_status(&ask.call, path.org_id.as_deref()).await?;
-    Ok(Shown::of(reply, ChainStatusView::from))
+    Ok(ApiResponse::of(reply, ChainStatusView::from))
 }
 
 /// Verifies the audit chain from its first entry to its head. For a very long chain, start a job
@@ -101,10 +101,10 @@ async fn get_audit_status(
 async fn verify_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: Ask<()>,
-) -> Answer<ReportView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<ReportView> {
     let reply = api.service.verify_audit(&ask.call, path.org_id.as_deref()).await?;
-    Ok(Shown::of(reply, ReportView::from))
+    Ok(ApiResponse::of(reply, ReportView::from))
 }
 
 /// Signs the audit chain immediately and returns the checkpoint. If all entries are already signed,
@@ -118,9 +118,12 @@ async fn verify_audit(
 async fn sign_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    order: Order<Empty>,
-) -> Answer<AuditEntryView> {
-    Ok(Shown::of(api.service.sign_audit(&order.call, path.org_id.as_deref()).await?, |entry| entry))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<AuditEntryView> {
+    Ok(ApiResponse::of(
+        api.service.sign_audit(&order.call, path.org_id.as_deref()).await?,
+        |entry| entry,
+    ))
 }
 
 /// Returns who admitted a device, and when.
@@ -134,9 +137,9 @@ async fn sign_audit(
 async fn get_admission(
     State(api): State<Api>,
     Ids((org, app, node)): Ids<(String, String, String)>,
-    ask: Ask<()>,
-) -> Answer<DeviceAdmission> {
-    Ok(Shown::of(
+    ask: ReadRequest<()>,
+) -> HandlerResult<DeviceAdmission> {
+    Ok(ApiResponse::of(
         api.service.device_admission(&ask.call, (&org, &app), &node).await?,
         |admission| admission,
     ))

@@ -22,8 +22,10 @@ use super::{ChainPath, action_names, for_both_chains};
 use crate::Api;
 use crate::layers::INDEX;
 use crate::problem::Failure;
-use crate::request::{Ask, Ids, Pairs, Parameters, continued, invalid_parameter, limit};
-use crate::response::{Answer, Shown};
+use crate::request::{
+    Ids, Parameters, QueryPairs, ReadRequest, continued, invalid_parameter, limit,
+};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::audit::AuditCountView;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -63,7 +65,7 @@ struct SearchQuery {
 }
 
 impl Parameters for SearchQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         let app_id = pairs.take("app_id");
         if app_id.as_deref().is_some_and(|app| AppId::parse(app).is_err()) {
             return Err(invalid_parameter("app_id", "is not a valid formation ID"));
@@ -133,7 +135,7 @@ struct LimitQuery {
 }
 
 impl Parameters for LimitQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self { limit: limit(pairs)? })
     }
 }
@@ -147,7 +149,7 @@ struct FormatQuery {
 }
 
 impl Parameters for FormatQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         let format = match pairs.take("format").as_deref() {
             None | Some("jsonl") => ExportFormat::Jsonl,
             Some("csv") => ExportFormat::Csv,
@@ -161,10 +163,10 @@ fn views(AuditPage { chain, entries, .. }: AuditPage) -> impl Iterator<Item = Au
     entries.into_iter().map(move |entry| AuditEntryView::of(chain.as_ref(), entry))
 }
 
-fn shown(uri: &Uri, reply: Reply<AuditPage>) -> Shown<Vec<AuditEntryView>> {
+fn shown(uri: &Uri, reply: Reply<AuditPage>) -> ApiResponse<Vec<AuditEntryView>> {
     let left = &reply.value.left;
     let next = (!left.is_empty()).then(|| continued(uri, "before", left.end));
-    Shown::of(reply, |page| views(page).collect()).followed_by(next)
+    ApiResponse::of(reply, |page| views(page).collect()).followed_by(next)
 }
 
 /// Searches the audit chain, newest entry first.
@@ -179,8 +181,8 @@ async fn get_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
     uri: Uri,
-    ask: Ask<(SearchQuery, LimitQuery)>,
-) -> Answer<Vec<AuditEntryView>> {
+    ask: ReadRequest<(SearchQuery, LimitQuery)>,
+) -> HandlerResult<Vec<AuditEntryView>> {
     let (search, LimitQuery { limit }) = ask.parameters;
     Ok(shown(
         &uri,
@@ -202,11 +204,11 @@ async fn get_audit(
 async fn count_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: Ask<SearchQuery>,
-) -> Answer<AuditCountView> {
+    ask: ReadRequest<SearchQuery>,
+) -> HandlerResult<AuditCountView> {
     let (org, search) = (path.org_id.as_deref(), ask.parameters.parse()?);
     let reply = api.service.count_audit(&ask.call, org, search, COUNTED_ENTRIES_MAX).await?;
-    Ok(Shown::of(reply, AuditCountView::from))
+    Ok(ApiResponse::of(reply, AuditCountView::from))
 }
 
 /// Lists rejected requests from an organization's devices, newest first, aggregated by source and minute.
@@ -222,8 +224,8 @@ async fn get_refused_devices(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     uri: Uri,
-    ask: Ask<(SearchQuery, LimitQuery)>,
-) -> Answer<Vec<AuditEntryView>> {
+    ask: ReadRequest<(SearchQuery, LimitQuery)>,
+) -> HandlerResult<Vec<AuditEntryView>> {
     let (search, LimitQuery { limit }) = ask.parameters;
     Ok(shown(&uri, api.service.refused_devices(&ask.call, &org, search.parse()?, limit).await?))
 }
@@ -239,7 +241,7 @@ async fn get_refused_devices(
 async fn export_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: Ask<(SearchQuery, FormatQuery)>,
+    ask: ReadRequest<(SearchQuery, FormatQuery)>,
 ) -> Result<Response, Failure> {
     let (org, (search, FormatQuery { format })) = (path.org_id.as_deref(), ask.parameters);
     let place = api.service.capacity().streams.take()?;

@@ -9,8 +9,8 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 
-use super::transfer::{accepts, has_tag};
-use super::{Api, problem, protection};
+use super::etag_and_gzip::{accepts, has_tag};
+use super::{Api, problem, security_headers};
 use source::Asset;
 pub use source::Ui;
 
@@ -46,7 +46,7 @@ async fn page(State(api): State<Api>, uri: Uri, asked: HeaderMap) -> Response {
             (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
         }
     };
-    protection::protect(&Method::GET, response.headers_mut());
+    security_headers::protect(&Method::GET, response.headers_mut());
     response
 }
 

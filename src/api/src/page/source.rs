@@ -10,8 +10,8 @@ use axum::http::HeaderValue;
 use flate2::read::GzDecoder;
 use percent_encoding::percent_decode_str;
 
-use crate::protection::NOTHING_LOADS;
-use crate::transfer::fingerprint;
+use crate::etag_and_gzip::fingerprint;
+use crate::security_headers::NOTHING_LOADS;
 
 const HTML: &str = "text/html; charset=utf-8";
 /// The content security policy for a directory without a `policy` file: only same-origin resources may load.

@@ -16,8 +16,8 @@ use super::programs::Form;
 use crate::client_certificate::ClientChain;
 use crate::origin::Origin;
 use crate::problem::Failure;
-use crate::request::{self, Ask, Ids, Order, Pairs, Parameters};
-use crate::response::{Answer, Shown};
+use crate::request::{self, Ids, Parameters, QueryPairs, ReadRequest, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::sign_in::{SignInMethod, SignInMethods};
 use crate::{Api, cookie};
 
@@ -36,7 +36,7 @@ struct MethodsQuery {
 }
 
 impl Parameters for MethodsQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self { org_id: pairs.take("org_id") })
     }
 }
@@ -49,7 +49,7 @@ struct LoginQuery {
 }
 
 impl Parameters for LoginQuery {
-    fn take(pairs: &mut Pairs, _: &HeaderMap) -> Result<Self, Error> {
+    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
         Ok(Self { return_to: pairs.take("return_to") })
     }
 }
@@ -64,8 +64,8 @@ impl Parameters for LoginQuery {
 )]
 async fn list_sign_in_methods(
     State(api): State<Api>,
-    ask: Ask<MethodsQuery>,
-) -> Answer<SignInMethods> {
+    ask: ReadRequest<MethodsQuery>,
+) -> HandlerResult<SignInMethods> {
     let reply = api.service.sign_in_methods(&ask.call, ask.parameters.org_id.as_deref()).await?;
     let method = |Described { record, definition }| SignInMethod {
         provider: record.name.to_string(),
@@ -73,7 +73,9 @@ async fn list_sign_in_methods(
         display_name: definition.display_name,
         login_url: api.service.provider_url("login", &record.name),
     };
-    Ok(Shown::of(reply, |all| SignInMethods { providers: all.into_iter().map(method).collect() }))
+    Ok(ApiResponse::of(reply, |all| SignInMethods {
+        providers: all.into_iter().map(method).collect(),
+    }))
 }
 
 /// Redirects the browser to the provider, or signs in the user with the connection's client certificate.
@@ -89,7 +91,7 @@ async fn begin_sign_in(
     Ids(provider): Ids<String>,
     Extension(origin): Extension<Origin>,
     request: Parts,
-    ask: Ask<LoginQuery>,
+    ask: ReadRequest<LoginQuery>,
 ) -> Response {
     let begun = async {
         let destination = Destination::page(ask.parameters.return_to.as_deref().unwrap_or("/_/"))?;
@@ -145,7 +147,7 @@ async fn take_posted_answer(
     Ids(provider): Ids<String>,
     Extension(origin): Extension<Origin>,
     request: Parts,
-    order: Order<Form>,
+    order: WriteRequest<Form>,
 ) -> Response {
     finish(&api, &provider, &origin, request, &order.body.0).await
 }

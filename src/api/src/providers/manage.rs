@@ -8,8 +8,8 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use crate::Api;
-use crate::request::{Ask, Body, Empty, Ids, Order};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::providers::{ProviderBody, ProviderCheckView, ProviderView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -44,7 +44,7 @@ struct Owner {
 
 /// The provider in a path.
 #[derive(Deserialize)]
-struct Named {
+struct ProviderPath {
     org_id: Option<String>,
     idp_id: String,
 }
@@ -60,9 +60,9 @@ struct Named {
 async fn create_provider(
     State(api): State<Api>,
     Ids(owner): Ids<Owner>,
-    order: Order<Body<ProviderBody>>,
-) -> Answer<ProviderView> {
-    let Order { call, body: Body(mut body), .. } = order;
+    order: WriteRequest<Body<ProviderBody>>,
+) -> HandlerResult<ProviderView> {
+    let WriteRequest { call, body: Body(mut body), .. } = order;
     let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
     let reply = api
         .service
@@ -83,10 +83,10 @@ async fn create_provider(
 async fn list_providers(
     State(api): State<Api>,
     Ids(owner): Ids<Owner>,
-    ask: Ask<()>,
-) -> Answer<Vec<ProviderView>> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<Vec<ProviderView>> {
     let reply = api.service.providers(&ask.call, owner.org_id.as_deref()).await?;
-    Ok(Shown::of(reply, |all| {
+    Ok(ApiResponse::of(reply, |all| {
         all.into_iter().map(|one| ProviderView::new(&api.service, one)).collect()
     }))
 }
@@ -100,9 +100,9 @@ async fn list_providers(
 )]
 async fn get_provider(
     State(api): State<Api>,
-    Ids(named): Ids<Named>,
-    ask: Ask<()>,
-) -> Answer<ProviderView> {
+    Ids(named): Ids<ProviderPath>,
+    ask: ReadRequest<()>,
+) -> HandlerResult<ProviderView> {
     Ok(shown(&api, api.service.provider(&ask.call, named.org_id.as_deref(), &named.idp_id).await?))
 }
 
@@ -116,10 +116,10 @@ async fn get_provider(
 )]
 async fn update_provider(
     State(api): State<Api>,
-    Ids(named): Ids<Named>,
-    order: Order<Body<ProviderBody>>,
-) -> Answer<ProviderView> {
-    let Order { call, body: Body(body), expected_revision } = order;
+    Ids(named): Ids<ProviderPath>,
+    order: WriteRequest<Body<ProviderBody>>,
+) -> HandlerResult<ProviderView> {
+    let WriteRequest { call, body: Body(body), expected_revision } = order;
     let (org, id) = (named.org_id.as_deref(), &named.idp_id);
     Ok(shown(
         &api,
@@ -136,12 +136,12 @@ async fn update_provider(
 )]
 async fn delete_provider(
     State(api): State<Api>,
-    Ids(named): Ids<Named>,
-    order: Order<Empty>,
-) -> Answer<()> {
+    Ids(named): Ids<ProviderPath>,
+    order: WriteRequest<Empty>,
+) -> HandlerResult<()> {
     let (org, id) = (named.org_id.as_deref(), &named.idp_id);
     let reply = api.service.delete_provider(&order.call, org, id, order.expected_revision).await?;
-    Ok(Shown::nothing(reply))
+    Ok(ApiResponse::nothing(reply))
 }
 
 /// Tests an identity provider from this node, and describes any problems.
@@ -153,15 +153,15 @@ async fn delete_provider(
 )]
 async fn check_provider(
     State(api): State<Api>,
-    Ids(named): Ids<Named>,
-    order: Order<Empty>,
-) -> Answer<ProviderCheckView> {
+    Ids(named): Ids<ProviderPath>,
+    order: WriteRequest<Empty>,
+) -> HandlerResult<ProviderCheckView> {
     let reply =
         api.service.check_provider(&order.call, named.org_id.as_deref(), &named.idp_id).await?;
-    Ok(Shown::of(reply, Into::into))
+    Ok(ApiResponse::of(reply, Into::into))
 }
 
-fn shown(api: &Api, reply: Reply<Described>) -> Shown<ProviderView> {
+fn shown(api: &Api, reply: Reply<Described>) -> ApiResponse<ProviderView> {
     let revision = reply.value.record.stamp.revision;
-    Shown::of(reply, |provider| ProviderView::new(&api.service, provider)).tagged(revision)
+    ApiResponse::of(reply, |provider| ProviderView::new(&api.service, provider)).tagged(revision)
 }

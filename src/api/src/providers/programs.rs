@@ -14,8 +14,8 @@ use utoipa_axum::routes;
 use crate::Api;
 use crate::client_certificate::ClientChain;
 use crate::problem::Failure;
-use crate::request::{Body, BodyOrNothing, Empty, Ids, Order, Readable};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Empty, FromBody, Ids, OptionalBody, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::sign_in::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -30,7 +30,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// A form that a provider posts.
 pub(super) struct Form(pub(super) providers::Answer);
 
-impl Readable for Form {
+impl FromBody for Form {
     fn read(_: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
         Ok(Self(providers::Answer::read(bytes)))
     }
@@ -47,8 +47,8 @@ impl Readable for Form {
 async fn begin_terminal_sign_in(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
-    order: Order<Body<TerminalBody>>,
-) -> Answer<TerminalSignIn> {
+    order: WriteRequest<Body<TerminalBody>>,
+) -> HandlerResult<TerminalSignIn> {
     let terminal = Destination::Terminal(order.body.0.port);
     let Begun { url, state, ticket } = api.service.begin_sign_in(&provider, terminal).await?;
     Ok(unstored(&api, TerminalSignIn { url, state, ticket }))
@@ -64,8 +64,8 @@ async fn begin_terminal_sign_in(
 async fn begin_sign_in_by_code(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
-    _order: Order<Empty>,
-) -> Answer<DeviceCode> {
+    _order: WriteRequest<Empty>,
+) -> HandlerResult<DeviceCode> {
     Ok(unstored(&api, api.service.begin_sign_in_by_code(&provider).await?))
 }
 
@@ -81,9 +81,9 @@ async fn redeem_sign_in(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
     chain: Option<Extension<ClientChain>>,
-    order: Order<BodyOrNothing<RedeemBody>>,
-) -> Answer<Redeemed> {
-    let Order { call, body: BodyOrNothing(body), .. } = order;
+    order: WriteRequest<OptionalBody<RedeemBody>>,
+) -> HandlerResult<Redeemed> {
+    let WriteRequest { call, body: OptionalBody(body), .. } = order;
     let waiting = |status| Ok(unstored(&api, status).with_status(StatusCode::ACCEPTED));
     let opened = match (body.ticket, body.answer, body.device_code) {
         (Some(ticket), Some(answer), None) => {
@@ -106,7 +106,7 @@ async fn redeem_sign_in(
             return Err(Error::new(Kind::Unprocessable, "invalid_body", detail).into());
         }
     };
-    let shown = Shown::of(opened, |Opened { secret, name, expires_at }| Redeemed::SignedIn {
+    let shown = ApiResponse::of(opened, |Opened { secret, name, expires_at }| Redeemed::SignedIn {
         token: secret.text().to_string(),
         name,
         expires_at,
@@ -126,14 +126,14 @@ async fn redeem_sign_in(
 async fn back_channel_logout(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
-    order: Order<Form>,
-) -> Answer<()> {
+    order: WriteRequest<Form>,
+) -> HandlerResult<()> {
     match api.service.back_channel_logout(&order.call, &provider, &order.body.0).await {
         // §2.8 of the specification requires 400 for a rejected token.
         Err(error) if error.kind == Kind::Unauthenticated => {
             Err(Error { kind: Kind::Invalid, ..error }.into())
         }
-        ended => Ok(Shown::nothing(ended?).with_status(StatusCode::OK).secret()),
+        ended => Ok(ApiResponse::nothing(ended?).with_status(StatusCode::OK).secret()),
     }
 }
 
@@ -153,6 +153,6 @@ async fn service_provider_metadata(
 }
 
 /// Builds a response for a secret value that doesn't come from the replicated state.
-fn unstored<T>(api: &Api, value: T) -> Shown<T> {
-    Shown::of(Reply { value, index: api.service.applied_index() }, |value| value).secret()
+fn unstored<T>(api: &Api, value: T) -> ApiResponse<T> {
+    ApiResponse::of(Reply { value, index: api.service.applied_index() }, |value| value).secret()
 }

@@ -9,8 +9,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ask, Body, Empty, Ids, Order};
-use super::response::{Answer, Shown};
+use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
+use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::rules::{RuleBody, RuleView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -20,9 +20,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(simulation::simulate_rules))
 }
 
-fn shown(reply: Reply<Rule>) -> Shown<RuleView> {
+fn shown(reply: Reply<Rule>) -> ApiResponse<RuleView> {
     let revision = reply.value.stored.stamp.revision;
-    Shown::of(reply, RuleView::from).tagged(revision)
+    ApiResponse::of(reply, RuleView::from).tagged(revision)
 }
 
 /// Creates an admission rule.
@@ -36,8 +36,8 @@ fn shown(reply: Reply<Rule>) -> Shown<RuleView> {
 async fn create_rule(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<RuleBody>>,
-) -> Answer<RuleView> {
+    order: WriteRequest<Body<RuleBody>>,
+) -> HandlerResult<RuleView> {
     let reply = api.service.put_rule(&order.call, &org, None, order.body.0.terms()?, None).await?;
     let location = format!("/orgs/{org}/policy-rules/{}", reply.value.stored.id.id);
     Ok(shown(reply).created(&location))
@@ -53,10 +53,10 @@ async fn create_rule(
 async fn list_rules(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: Ask<()>,
-) -> Answer<Vec<RuleView>> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<Vec<RuleView>> {
     let reply = api.service.rules(&ask.call, &org).await?;
-    Ok(Shown::of(reply, |rules| rules.into_iter().map(Into::into).collect()))
+    Ok(ApiResponse::of(reply, |rules| rules.into_iter().map(Into::into).collect()))
 }
 
 /// Returns an admission rule.
@@ -69,8 +69,8 @@ async fn list_rules(
 async fn get_rule(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<RuleView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<RuleView> {
     Ok(shown(api.service.rule(&ask.call, &org, &id).await?))
 }
 
@@ -85,9 +85,9 @@ async fn get_rule(
 async fn replace_rule(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    order: Order<Body<RuleBody>>,
-) -> Answer<RuleView> {
-    let Order { call, body: Body(body), expected_revision } = order;
+    order: WriteRequest<Body<RuleBody>>,
+) -> HandlerResult<RuleView> {
+    let WriteRequest { call, body: Body(body), expected_revision } = order;
     Ok(shown(api.service.put_rule(&call, &org, Some(&id), body.terms()?, expected_revision).await?))
 }
 
@@ -101,9 +101,9 @@ async fn replace_rule(
 async fn delete_rule(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<()> {
-    Ok(Shown::nothing(
+    order: WriteRequest<Empty>,
+) -> HandlerResult<()> {
+    Ok(ApiResponse::nothing(
         api.service.delete_rule(&order.call, &org, &id, order.expected_revision).await?,
     ))
 }

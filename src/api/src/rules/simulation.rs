@@ -7,8 +7,8 @@ use peat_gateway_control::providers::Proof;
 use peat_gateway_identity::Claims;
 
 use crate::Api;
-use crate::request::{Body, Ids, Order};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Ids, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::applicant::chain;
 use crate::shapes::simulation::{SimulationBody, SimulationView};
 
@@ -27,9 +27,9 @@ const CLAIMS_BYTES_MAX: usize = 32 << 10;
 pub(super) async fn simulate_rules(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<SimulationBody>>,
-) -> Answer<SimulationView> {
-    let Order { call, body: Body(body), .. } = order;
+    order: WriteRequest<Body<SimulationBody>>,
+) -> HandlerResult<SimulationView> {
+    let WriteRequest { call, body: Body(body), .. } = order;
     let is_small = |claims: &Claims| {
         serde_json::to_vec(claims).is_ok_and(|json| json.len() <= CLAIMS_BYTES_MAX)
     };
@@ -47,5 +47,5 @@ pub(super) async fn simulate_rules(
     };
     let reply =
         api.service.simulate_rules(&call, (&org, &body.app_id), body.idp_id, specimen).await?;
-    Ok(Shown::of(reply, SimulationView::from).secret())
+    Ok(ApiResponse::of(reply, SimulationView::from).secret())
 }

@@ -6,8 +6,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
-use crate::request::{Ask, Body, Empty, Ids, Order};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::delivery::{AttemptView, CursorView, SeekBody};
 use crate::shapes::sinks::{SinkBody, SinkView};
 
@@ -31,10 +31,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn get_cursor(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<CursorView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<CursorView> {
     let reply = api.service.sink_progress(&ask.call, &org, &sink).await?;
-    Ok(Shown::of(reply, CursorView::from))
+    Ok(ApiResponse::of(reply, CursorView::from))
 }
 
 /// Returns a sink's state, when and why it entered that state, and its lag.
@@ -47,9 +47,9 @@ async fn get_cursor(
 async fn get_sink_status(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<SinkStatus> {
-    Ok(Shown::of(api.service.sink_status(&ask.call, (&org, &sink)).await?, |status| status))
+    ask: ReadRequest<()>,
+) -> HandlerResult<SinkStatus> {
+    Ok(ApiResponse::of(api.service.sink_status(&ask.call, (&org, &sink)).await?, |status| status))
 }
 
 /// Lists a sink's last 100 delivery attempts, newest first.
@@ -62,10 +62,12 @@ async fn get_sink_status(
 async fn list_attempts(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<Vec<AttemptView>> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<Vec<AttemptView>> {
     let reply = api.service.sink_attempts(&ask.call, (&org, &sink)).await?;
-    Ok(Shown::of(reply, |attempts| attempts.into_iter().rev().map(AttemptView::from).collect()))
+    Ok(ApiResponse::of(reply, |attempts| {
+        attempts.into_iter().rev().map(AttemptView::from).collect()
+    }))
 }
 
 /// Sends a `test` event from this node through the sink's real client, and returns the result.
@@ -78,9 +80,9 @@ async fn list_attempts(
 async fn test_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<AttemptView> {
-    Ok(Shown::of(api.service.test_sink(&order.call, (&org, &sink)).await?, AttemptView::from))
+    order: WriteRequest<Empty>,
+) -> HandlerResult<AttemptView> {
+    Ok(ApiResponse::of(api.service.test_sink(&order.call, (&org, &sink)).await?, AttemptView::from))
 }
 
 /// Tests a sink without saving it. Runs the same validation as creating the sink, and sends a `test`
@@ -95,10 +97,10 @@ async fn test_sink(
 async fn test_new_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<SinkBody>>,
-) -> Answer<AttemptView> {
+    order: WriteRequest<Body<SinkBody>>,
+) -> HandlerResult<AttemptView> {
     let Body(body) = order.body;
-    Ok(Shown::of(
+    Ok(ApiResponse::of(
         api.service.test_new_sink(&order.call, &org, body.parse()?).await?,
         AttemptView::from,
     ))
@@ -116,11 +118,11 @@ async fn test_new_sink(
 async fn seek_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: Order<Body<SeekBody>>,
-) -> Answer<SinkView> {
-    let Order { call, body: Body(SeekBody { to }), expected_revision } = order;
+    order: WriteRequest<Body<SeekBody>>,
+) -> HandlerResult<SinkView> {
+    let WriteRequest { call, body: Body(SeekBody { to }), expected_revision } = order;
     let seek = to.into();
     let reply = api.service.seek_sink(&call, (&org, &sink), expected_revision, seek).await?;
     let revision = reply.value.revision;
-    Ok(Shown::of(reply, SinkView::from).tagged(revision))
+    Ok(ApiResponse::of(reply, SinkView::from).tagged(revision))
 }

@@ -1,7 +1,7 @@
 //! Routes for sinks, the destinations for an organization's events.
 
+mod dead_letters;
 mod delivery;
-mod letters;
 
 use axum::extract::State;
 use peat_gateway_control::Reply;
@@ -12,8 +12,8 @@ use utoipa_axum::routes;
 
 use crate::Api;
 use crate::deletion::{Deletion, DryRun, delete};
-use crate::request::{Ask, Body, Empty, Ids, Order, PageQuery, cursor_after};
-use crate::response::{Answer, Shown};
+use crate::request::{Body, Empty, Ids, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::sinks::{CredentialNames, SinkBody, SinkPatch, SinkView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -24,13 +24,13 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_credential_names))
         .routes(routes!(resume_sink))
         .merge(delivery::routes())
-        .merge(letters::routes())
+        .merge(dead_letters::routes())
 }
 
-fn shown(reply: Reply<WrittenSink>) -> Shown<SinkView> {
+fn shown(reply: Reply<WrittenSink>) -> ApiResponse<SinkView> {
     let revision = reply.value.sink.revision;
     let shows_secret = reply.value.signing_secret.is_some();
-    let shown = Shown::of(reply, |WrittenSink { sink, signing_secret }| {
+    let shown = ApiResponse::of(reply, |WrittenSink { sink, signing_secret }| {
         let mut view = SinkView::from(sink);
         view.signing_secret = signing_secret.map(|secret| secret.expose().to_owned());
         view
@@ -50,8 +50,8 @@ fn shown(reply: Reply<WrittenSink>) -> Shown<SinkView> {
 async fn list_sinks(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: Ask<PageQuery>,
-) -> Answer<Vec<SinkView>> {
+    ask: ReadRequest<PageQuery>,
+) -> HandlerResult<Vec<SinkView>> {
     let PageQuery { limit, cursor } = ask.parameters;
     let reply = api.service.sinks(&ask.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
@@ -59,7 +59,7 @@ async fn list_sinks(
         let cursor = cursor_after(last.sink_id.as_str());
         format!("/orgs/{org}/sinks?limit={limit}&cursor={cursor}")
     });
-    Ok(Shown::of(reply, |page| page.items.into_iter().map(SinkView::from).collect())
+    Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(SinkView::from).collect())
         .followed_by(next))
 }
 
@@ -74,8 +74,8 @@ async fn list_sinks(
 async fn create_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: Order<Body<SinkBody>>,
-) -> Answer<SinkView> {
+    order: WriteRequest<Body<SinkBody>>,
+) -> HandlerResult<SinkView> {
     let Body(body) = order.body;
     let reply = api.service.create_sink(&order.call, &org, body.parse()?).await?;
     let location = format!("/orgs/{org}/sinks/{}", reply.value.sink.sink_id);
@@ -92,11 +92,11 @@ async fn create_sink(
 async fn get_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<SinkView> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<SinkView> {
     let reply = api.service.sink(&ask.call, &org, &sink).await?;
     let revision = reply.value.revision;
-    Ok(Shown::of(reply, SinkView::from).tagged(revision))
+    Ok(ApiResponse::of(reply, SinkView::from).tagged(revision))
 }
 
 /// Updates a sink.
@@ -110,9 +110,9 @@ async fn get_sink(
 async fn update_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: Order<Body<SinkPatch>>,
-) -> Answer<SinkView> {
-    let Order { call, body: Body(body), expected_revision } = order;
+    order: WriteRequest<Body<SinkPatch>>,
+) -> HandlerResult<SinkView> {
+    let WriteRequest { call, body: Body(body), expected_revision } = order;
     let changes = body.parse()?;
     let reply = api.service.update_sink(&call, &org, &sink, expected_revision, changes).await?;
     Ok(shown(reply))
@@ -130,7 +130,7 @@ async fn delete_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     deletion: Deletion,
-) -> Answer<Removal> {
+) -> HandlerResult<Removal> {
     delete(&api, &org, Part::Sink(sink), deletion).await
 }
 
@@ -144,8 +144,8 @@ async fn delete_sink(
 async fn pause_sink(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<SinkView> {
+    order: WriteRequest<Empty>,
+) -> HandlerResult<SinkView> {
     set_enabled(&api, &ids, order, false).await
 }
 
@@ -160,18 +160,18 @@ async fn pause_sink(
 async fn resume_sink(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
-    order: Order<Empty>,
-) -> Answer<SinkView> {
+    order: WriteRequest<Empty>,
+) -> HandlerResult<SinkView> {
     set_enabled(&api, &ids, order, true).await
 }
 
 async fn set_enabled(
     api: &Api,
     (org, sink): &(String, String),
-    order: Order<Empty>,
+    order: WriteRequest<Empty>,
     enabled: bool,
-) -> Answer<SinkView> {
-    let Order { call, expected_revision, .. } = order;
+) -> HandlerResult<SinkView> {
+    let WriteRequest { call, expected_revision, .. } = order;
     let changes = SinkChanges { enabled: Some(enabled), ..SinkChanges::default() };
     Ok(shown(api.service.update_sink(&call, org, sink, expected_revision, changes).await?))
 }
@@ -186,8 +186,8 @@ async fn set_enabled(
 async fn get_credential_names(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: Ask<()>,
-) -> Answer<CredentialNames> {
+    ask: ReadRequest<()>,
+) -> HandlerResult<CredentialNames> {
     let reply = api.service.sink_credential_names(&ask.call, (&org, &sink)).await?;
-    Ok(Shown::of(reply, |(fields, set_at)| CredentialNames { fields, set_at }))
+    Ok(ApiResponse::of(reply, |(fields, set_at)| CredentialNames { fields, set_at }))
 }

@@ -36,7 +36,7 @@ pub(super) fn device(number: u8, node: &str, more: &Value) -> Value {
 
 impl Gateway {
     /// Sends a request as a device, without an account.
-    async fn device(&self, path: &str, headers: &[(&str, &str)], body: &Value) -> Answered {
+    async fn device(&self, path: &str, headers: &[(&str, &str)], body: &Value) -> TestResponse {
         let mut request = Request::post(path).header("content-type", "application/json");
         for (name, value) in headers {
             request = request.header(*name, *value);

@@ -30,13 +30,13 @@ use super::*;
 const TOKEN: &str = "a-token-of-the-administrator";
 
 /// A fully read response.
-struct Answered {
+struct TestResponse {
     status: StatusCode,
     headers: HeaderMap,
     body: Vec<u8>,
 }
 
-impl Answered {
+impl TestResponse {
     fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
             .unwrap_or_else(|_| panic!("invalid JSON: {}", String::from_utf8_lossy(&self.body)))
@@ -112,13 +112,13 @@ impl Gateway {
         gateway
     }
 
-    async fn send(&self, mut request: Request<Body>, from: &str) -> Answered {
+    async fn send(&self, mut request: Request<Body>, from: &str) -> TestResponse {
         let peer: SocketAddr = from.parse().unwrap();
         request.extensions_mut().insert(ConnectInfo(peer));
         let response = self.router.clone().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
         let body = axum::body::to_bytes(body, 16 << 20).await.unwrap().to_vec();
-        Answered { status: parts.status, headers: parts.headers, body }
+        TestResponse { status: parts.status, headers: parts.headers, body }
     }
 
     /// Sends a request with the token and these additional headers.
@@ -128,7 +128,7 @@ impl Gateway {
         path: &str,
         headers: &[(&str, &str)],
         body: &str,
-    ) -> Answered {
+    ) -> TestResponse {
         let mut request = Request::builder().method(method).uri(path);
         request = request.header("authorization", format!("Bearer {TOKEN}"));
         for (name, value) in headers {
@@ -137,19 +137,19 @@ impl Gateway {
         self.send(request.body(Body::from(body.to_owned())).unwrap(), "192.0.2.1:1000").await
     }
 
-    async fn get(&self, path: &str) -> Answered {
+    async fn get(&self, path: &str) -> TestResponse {
         self.ask(Method::GET, path, &[], "").await
     }
 
-    async fn post(&self, path: &str, body: &str) -> Answered {
+    async fn post(&self, path: &str, body: &str) -> TestResponse {
         self.ask(Method::POST, path, &[("content-type", "application/json")], body).await
     }
 
-    async fn patch(&self, path: &str, body: &str) -> Answered {
+    async fn patch(&self, path: &str, body: &str) -> TestResponse {
         self.ask(Method::PATCH, path, &[("content-type", "application/json")], body).await
     }
 
-    async fn delete(&self, path: &str) -> Answered {
+    async fn delete(&self, path: &str) -> TestResponse {
         self.ask(Method::DELETE, path, &[], "").await
     }
 }

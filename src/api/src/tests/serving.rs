@@ -9,14 +9,14 @@ use super::*;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
-struct Served {
+struct TestServer {
     url: String,
     cluster: Arc<Memory>,
     shutdown: CancellationToken,
     task: tokio::task::JoinHandle<()>,
 }
 
-async fn start() -> Served {
+async fn start() -> TestServer {
     // The provider is process-wide, so another test may have already installed it.
     drop(rustls::crypto::ring::default_provider().install_default());
     let (service, cluster) = service();
@@ -25,7 +25,7 @@ async fn start() -> Served {
     let shutdown = CancellationToken::new();
     let settings = settings(Access::Tokens(Tokens::new([TOKEN])));
     let task = tokio::spawn(serve(listener, service, settings, shutdown.clone()));
-    Served { url, cluster, shutdown, task }
+    TestServer { url, cluster, shutdown, task }
 }
 
 #[tokio::test]
@@ -105,7 +105,7 @@ async fn a_device_with_an_invalid_token_is_audited_under_its_formation() {
 
 /// Opens an HTTP/2 connection, which the returned task drives.
 async fn connect(
-    served: &Served,
+    served: &TestServer,
 ) -> (hyper::client::conn::http2::SendRequest<Body>, tokio::task::JoinHandle<hyper::Result<()>>) {
     let address = served.url.strip_prefix("http://").unwrap();
     let stream = tokio::net::TcpStream::connect(address).await.unwrap();
@@ -115,14 +115,14 @@ async fn connect(
     (client, tokio::spawn(connection))
 }
 
-fn get(served: &Served, path: &str) -> Request<Body> {
+fn get(served: &TestServer, path: &str) -> Request<Body> {
     let request = Request::get(format!("{}{path}", served.url));
     request.header("authorization", format!("Bearer {TOKEN}")).body(Body::empty()).unwrap()
 }
 
 /// Creates an organization, and opens the live stream of its journal.
 async fn live_stream(
-    served: &Served,
+    served: &TestServer,
     client: &mut hyper::client::conn::http2::SendRequest<Body>,
 ) -> hyper::Response<hyper::body::Incoming> {
     let body = r#"{"org_id":"acme","display_name":"Acme"}"#;

@@ -46,7 +46,7 @@ pub struct Delivery {
 
 /// A destination's limits on batching and concurrency.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
+pub struct DeliveryLimits {
     /// Number of lanes that documents are distributed across. A single lane preserves total order.
     pub(crate) lanes: usize,
     /// Maximum number of concurrent attempts, at most one per lane.
@@ -136,7 +136,7 @@ impl Failure {
 /// Receives a sink's events in batches. Each sink type has an implementation.
 pub trait Destination: Send + Sync {
     /// Returns the destination's limits on batching and concurrency, which never change.
-    fn shape(&self) -> Shape;
+    fn shape(&self) -> DeliveryLimits;
 
     /// Delivers one lane's events in order. On failure, the caller must treat the whole batch as undelivered.
     ///

@@ -48,11 +48,11 @@ pub trait Kind {
 /// Builds the destination for one sink type. Implemented by its settings, in builds with the type's feature.
 pub trait Open {
     /// Builds the destination without connecting.
-    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid>;
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid>;
 }
 
 /// The context for building a destination, besides the sink's settings.
-pub struct Opening<'o> {
+pub struct OpenContext<'o> {
     /// The sink's organization.
     pub org: &'o OrgId,
     /// Identifies the sink and its round. A server that tracks the sink's position stores it under this name,
@@ -73,7 +73,7 @@ pub struct Opening<'o> {
 pub type Documents =
     Arc<dyn Fn(&AppId, &DocumentKey) -> Result<Option<JournalledEvent>, String> + Send + Sync>;
 
-impl<'o> Opening<'o> {
+impl<'o> OpenContext<'o> {
     /// Returns the context for a destination outside delivery, which has no epoch and no documents.
     pub fn for_trial(
         org: &'o OrgId,

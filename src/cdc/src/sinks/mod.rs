@@ -40,10 +40,10 @@ use utoipa::ToSchema;
 
 pub use credential_check::checked_credentials;
 pub use destination::{
-    AUDIT_KIND, Delivery, Destination, Failure, FailureClass, Receipt, Shape, TEST_KIND,
+    AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, Receipt, TEST_KIND,
 };
 pub use kind::NodeSettings;
-pub use kind::{Documents, Invalid, Kind, Open, Opening};
+pub use kind::{Documents, Invalid, Kind, Open, OpenContext};
 pub use webhook::fresh_signing_secret;
 
 macro_rules! kinds {
@@ -106,7 +106,7 @@ impl SinkType {
     ///
     /// # Errors
     /// The settings or credentials are invalid, or this build lacks the sink type's feature.
-    pub fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    pub fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         // Some client libraries use the process-wide crypto provider. It may already be installed.
         rustls::crypto::ring::default_provider().install_default().ok();
         self.client().map_err(missing_feature)?.open(opening)

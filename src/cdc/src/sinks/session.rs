@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::Mutex;
 
 use super::destination::ANSWER_TIMEOUT;
-use super::{Delivery, Destination, Failure, Receipt, Shape};
+use super::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
 
 /// A server that accepts batches over one connection.
 pub(super) trait Server: Send + Sync + Sized + 'static {
@@ -42,8 +42,8 @@ struct Session<S: Server> {
 }
 
 impl<S: Server> Destination for Session<S> {
-    fn shape(&self) -> Shape {
-        Shape {
+    fn shape(&self) -> DeliveryLimits {
+        DeliveryLimits {
             lanes: 1,
             attempts_max: 1,
             batch_events: S::BATCH_EVENTS_MAX,

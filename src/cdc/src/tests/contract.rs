@@ -10,7 +10,7 @@ use peat_gateway_state::ids::Epoch;
 use peat_gateway_state::record::{Cursor, SinkKind};
 
 use super::memory::sink_id;
-use super::{Flaky, MemoryJournal, Random, Refusing, Run, eventually};
+use super::{Flaky, MemoryJournal, Random, Rejecting, Run, eventually};
 use crate::journal::Journal;
 use crate::sinks::Destination;
 
@@ -176,7 +176,7 @@ async fn refused_documents_wait_and_arrive_when_they_are_redriven<T: Target>(tar
     let run = Run::start(
         &journal,
         &sink,
-        Arc::new(Refusing {
+        Arc::new(Rejecting {
             inner: target.destination(journal.epoch()),
             document: "units:3".into(),
             refuses: Arc::clone(&refuses),

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::{MemoryJournal, Random};
-use crate::sinks::{Delivery, Destination, Failure, FailureClass, Receipt, Shape};
+use crate::sinks::{Delivery, DeliveryLimits, Destination, Failure, FailureClass, Receipt};
 
 /// Fails some attempts before and some after the real destination receives them, and records in the journal
 /// which events were actually acknowledged.
@@ -21,10 +21,10 @@ pub(crate) struct Flaky {
 }
 
 impl Destination for Flaky {
-    fn shape(&self) -> Shape {
+    fn shape(&self) -> DeliveryLimits {
         // Small batches, so that there are many attempts to fail.
         let shape = self.inner.shape();
-        Shape { batch_events: shape.batch_events.min(9), ..shape }
+        DeliveryLimits { batch_events: shape.batch_events.min(9), ..shape }
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
@@ -48,14 +48,14 @@ impl Destination for Flaky {
 }
 
 /// Rejects one document's events while `refuses` is set, and passes all other batches to the real destination.
-pub(crate) struct Refusing {
+pub(crate) struct Rejecting {
     pub(crate) inner: Arc<dyn Destination>,
     pub(crate) document: String,
     pub(crate) refuses: Arc<AtomicBool>,
 }
 
-impl Destination for Refusing {
-    fn shape(&self) -> Shape {
+impl Destination for Rejecting {
+    fn shape(&self) -> DeliveryLimits {
         self.inner.shape()
     }
 
@@ -75,7 +75,7 @@ type Script =
 
 /// Responds according to a script, and records what it receives.
 pub(crate) struct Scripted {
-    shape: Shape,
+    shape: DeliveryLimits,
     /// Called with the delivery and the number of previous attempts for it.
     script: Script,
     tries: Mutex<BTreeMap<u64, usize>>,
@@ -94,7 +94,12 @@ impl Scripted {
         + 'static,
     ) -> Self {
         Self {
-            shape: Shape { lanes: 1024, attempts_max: 64, batch_events: 1, batch_bytes: 1 << 20 },
+            shape: DeliveryLimits {
+                lanes: 1024,
+                attempts_max: 64,
+                batch_events: 1,
+                batch_bytes: 1 << 20,
+            },
             script: Box::new(script),
             tries: Mutex::default(),
             attempts: Mutex::default(),
@@ -105,7 +110,7 @@ impl Scripted {
 }
 
 impl Destination for Scripted {
-    fn shape(&self) -> Shape {
+    fn shape(&self) -> DeliveryLimits {
         self.shape
     }
 

@@ -1,8 +1,8 @@
 //! Delivery tests without a cluster. They use an in-memory journal that checks the guarantees as it is used.
 
 mod contract;
+mod dead_letters;
 mod faults;
-mod letters;
 mod memory;
 mod parts;
 mod run;
@@ -16,10 +16,10 @@ use peat_gateway_state::ids::Epoch;
 use serde_json::Value;
 
 use super::sinks::credentials::SinkCredentials;
-use super::sinks::{Destination, NodeSettings, Opening, SinkType};
+use super::sinks::{Destination, NodeSettings, OpenContext, SinkType};
 
 pub(crate) use contract::{Received, Target, check_contract};
-pub(crate) use faults::{Flaky, Refusing, Scripted};
+pub(crate) use faults::{Flaky, Rejecting, Scripted};
 pub(crate) use memory::MemoryJournal;
 pub(crate) use run::{Run, quick_retries};
 
@@ -32,7 +32,7 @@ pub(crate) fn open(
 ) -> Result<Arc<dyn Destination>, String> {
     let (org, credentials) =
         (memory::org(), credentials.map(SinkCredentials::decode).transpose()?.unwrap_or_default());
-    let opening = Opening { epoch, ..Opening::for_trial(&org, &credentials, node) };
+    let opening = OpenContext { epoch, ..OpenContext::for_trial(&org, &credentials, node) };
     serde_json::from_value::<SinkType>(sink_type)
         .unwrap()
         .open(&opening)

@@ -9,13 +9,13 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::MemoryJournal;
+use crate::attempt_log::AttemptLog;
 use crate::committer::{self, Pending};
 use crate::journal::Journal;
-use crate::logbook::Logbook;
 use crate::metrics::Registered;
 use crate::retry::{Backoff, RetryPolicy};
 use crate::sinks::Destination;
-use crate::worker::{self, Assignment};
+use crate::worker::{self, WorkerContext};
 
 /// Returns short delays that keep tests fast.
 pub(crate) fn quick_retries() -> RetryPolicy {
@@ -57,8 +57,8 @@ impl Run {
             closing.clone(),
             CancellationToken::new(),
         ));
-        let logbook = Arc::new(Logbook::new(sink.clone(), journal.committed().trouble));
-        let assignment = Assignment {
+        let logbook = Arc::new(AttemptLog::new(sink.clone(), journal.committed().trouble));
+        let assignment = WorkerContext {
             journal: Arc::clone(journal),
             sink: sink.clone(),
             destination,

@@ -27,18 +27,18 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::attempt_log::{self, AttemptLog};
 use super::circuit_breaker::CircuitBreaker;
 use super::committer::Pending;
 use super::content::Contents;
-use super::desk::{Desk, Task};
+use super::dead_letter_sync::{DeadLetterSync, Task};
 use super::feed::{self, Batch, Source};
 use super::journal::Journal;
 use super::lanes::Lanes;
-use super::logbook::{self, Logbook};
 use super::metrics::SinkMetrics;
 use super::progress::Progress;
 use super::retry::RetryPolicy;
-use super::sinks::{Delivery, Destination, Failure, Receipt, Shape};
+use super::sinks::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
 
 /// Minimum interval between progress submissions to the committer. Building a submission costs more than
 /// recording an acknowledgment.
@@ -50,7 +50,7 @@ pub(crate) const DRAIN_TIME: Duration = Duration::from_millis(1000);
 const LAG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Everything that a worker needs to deliver to one sink.
-pub(crate) struct Assignment<J> {
+pub(crate) struct WorkerContext<J> {
     /// The worker's access to the journal and to the cluster's commands.
     pub(crate) journal: Arc<J>,
     /// The sink's configuration when the worker started.
@@ -68,7 +68,7 @@ pub(crate) struct Assignment<J> {
     /// The sink's counters and gauges.
     pub(crate) metrics: SinkMetrics,
     /// The attempt log, which records attempts and failures.
-    pub(crate) logbook: Arc<Logbook>,
+    pub(crate) logbook: Arc<AttemptLog>,
     /// The document snapshots to deliver first, if the sink is catching up from current content.
     pub(crate) contents: Option<Contents>,
 }
@@ -84,7 +84,7 @@ struct Attempt {
 /// Delivers until `stop` is canceled, then drains in-flight attempts for up to [`DRAIN_TIME`]. Returns the
 /// final cursor, for the next worker in this process. The same progress is submitted to the committer.
 pub(crate) async fn run<J: Journal>(
-    mut assignment: Assignment<J>,
+    mut assignment: WorkerContext<J>,
     stop: CancellationToken,
 ) -> Cursor {
     let (sender, mut batches) = mpsc::channel(feed::BATCHES_AHEAD);
@@ -109,11 +109,11 @@ struct Worker<J> {
     journal: Arc<J>,
     sink: Sink,
     destination: Arc<dyn Destination>,
-    shape: Shape,
+    shape: DeliveryLimits,
     commits: Arc<Pending>,
     policy: RetryPolicy,
     metrics: SinkMetrics,
-    logbook: Arc<Logbook>,
+    logbook: Arc<AttemptLog>,
     /// The cursor's round when this worker started.
     round: Option<u64>,
     /// Size in bytes of an event that could not be dead-lettered because the dead-letter queue was full.
@@ -125,7 +125,7 @@ struct Worker<J> {
     lanes: Lanes,
     breaker: CircuitBreaker,
     progress: Progress,
-    desk: Desk<J>,
+    desk: DeadLetterSync<J>,
     /// The time of the last successful delivery.
     delivered_at: Option<Instant>,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
@@ -136,11 +136,11 @@ struct Worker<J> {
 }
 
 impl<J: Journal> Worker<J> {
-    fn new(assignment: Assignment<J>) -> Self {
+    fn new(assignment: WorkerContext<J>) -> Self {
         let shape = assignment.destination.shape();
         Self {
             progress: Progress::resume(&assignment.cursor),
-            desk: Desk::new(
+            desk: DeadLetterSync::new(
                 Arc::clone(&assignment.journal),
                 assignment.sink.clone(),
                 assignment.letters,
@@ -282,7 +282,7 @@ impl<J: Journal> Worker<J> {
 
     fn finish(&mut self, attempt: Attempt) {
         let Attempt { lane, batch, result, took } = attempt;
-        self.logbook.tried(logbook::attempt(&batch, &result, took));
+        self.logbook.tried(attempt_log::attempt(&batch, &result, took));
         self.metrics.in_flight.sub(count(batch.len()));
         #[cfg(feature = "mutants")]
         let result = match result {

@@ -17,7 +17,7 @@ pub(super) enum Verb {
         /// Sink ID
         sink: String,
         #[command(flatten)]
-        which: Which,
+        which: DeadLetterFilter,
     },
     /// Show a dead letter with its event
     Show {
@@ -29,12 +29,12 @@ pub(super) enum Verb {
     /// Redeliver dead letters, preserving per-document order
     Redrive {
         #[command(flatten)]
-        chosen: Chosen,
+        chosen: DeadLetterSelection,
     },
     /// Permanently discard dead letters, which unblocks later events for their documents
     Discard {
         #[command(flatten)]
-        chosen: Chosen,
+        chosen: DeadLetterSelection,
         /// Reason for discarding, recorded in the audit log
         #[arg(long)]
         reason: String,
@@ -43,7 +43,7 @@ pub(super) enum Verb {
 
 /// Filters for a sink's dead letters.
 #[derive(Args, Debug)]
-pub(super) struct Which {
+pub(super) struct DeadLetterFilter {
     /// Only dead letters from this formation
     #[arg(long, value_name = "APP")]
     formation: Option<String>,
@@ -59,13 +59,13 @@ pub(super) struct Which {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct Chosen {
+pub(super) struct DeadLetterSelection {
     /// Sink ID
     sink: String,
     /// Journal sequence numbers of the dead letters
     sequences: Vec<u64>,
     #[command(flatten)]
-    which: Which,
+    which: DeadLetterFilter,
     /// Select all of the sink's dead letters
     #[arg(long)]
     all: bool,
@@ -136,7 +136,7 @@ async fn count(session: &connection::Session, call: Call) -> Result<(), Failure>
     Ok(output::write(&session.record(&[("DEAD LETTERS", "/letters")], &counted))?)
 }
 
-impl Which {
+impl DeadLetterFilter {
     /// Returns the specified filters, keyed by their API names.
     fn given(&self) -> Map<String, Value> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -152,7 +152,7 @@ impl Which {
     }
 }
 
-impl Chosen {
+impl DeadLetterSelection {
     fn which(&self) -> Result<Value, Failure> {
         let mut which = self.which.given();
         if !self.sequences.is_empty() {

@@ -27,7 +27,7 @@ const CHUNKS_AHEAD: usize = 8;
 
 /// The destination of a snapshot.
 #[derive(Debug, PartialEq, Eq)]
-enum Place {
+enum Destination {
     Stdout,
     /// An existing pipe or device, which is written to and never replaced.
     Stream(PathBuf),
@@ -35,7 +35,7 @@ enum Place {
     File(PathBuf),
 }
 
-impl Place {
+impl Destination {
     fn of(path: &Path) -> Self {
         let stdout = [STDOUT, "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"];
         if stdout.into_iter().any(|name| path == Path::new(name)) {
@@ -59,7 +59,7 @@ pub(super) async fn save(
     path: &Path,
     overwrite: bool,
 ) -> Result<(), Failure> {
-    let place = Place::of(path);
+    let place = Destination::of(path);
     check_place(&place, overwrite)?;
     let session = connection.open(&Process)?;
     let answer = session.client.stream(Call::get(&["cluster", "snapshot"])).await?;
@@ -67,12 +67,12 @@ pub(super) async fn save(
         Failure::new(Exit::Failed, format!("could not write {}: {error}", path.display()))
     };
     let to = match place {
-        Place::File(file) => {
+        Destination::File(file) => {
             let inspection = save_as(answer, &file).await?;
             return Ok(output::write(&inspected(session.format, &inspection))?);
         }
-        Place::Stdout => io::stdout().as_fd().try_clone_to_owned().map(File::from),
-        Place::Stream(path) => File::options().write(true).open(path),
+        Destination::Stdout => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+        Destination::Stream(path) => File::options().write(true).open(path),
     };
     let inspection = receive(answer, to.map_err(failed)?).await?;
     // Stdout may carry the snapshot, so use stderr. A failure to write there can't be reported anywhere.
@@ -80,16 +80,16 @@ pub(super) async fn save(
     Ok(())
 }
 
-fn check_place(place: &Place, overwrite: bool) -> Result<(), Failure> {
+fn check_place(place: &Destination, overwrite: bool) -> Result<(), Failure> {
     match place {
-        Place::File(file) if !overwrite && file.exists() => {
+        Destination::File(file) if !overwrite && file.exists() => {
             let text = format!(
                 "{} already exists; choose another name or pass --overwrite",
                 file.display()
             );
             Err(Failure::new(Exit::Refused, text))
         }
-        Place::Stdout if io::stdout().is_terminal() => {
+        Destination::Stdout if io::stdout().is_terminal() => {
             let text = "can't write a snapshot to a terminal; specify a file or redirect stdout";
             Err(Failure::new(Exit::Usage, text))
         }
@@ -214,16 +214,16 @@ mod tests {
     #[test]
     fn stdout_pipes_and_devices_are_written_to_and_never_replaced() {
         for name in ["-", "/dev/stdout", "/dev/fd/1"] {
-            assert_eq!(Place::of(Path::new(name)), Place::Stdout);
+            assert_eq!(Destination::of(Path::new(name)), Destination::Stdout);
         }
         let null = Path::new("/dev/null");
-        assert_eq!(Place::of(null), Place::Stream(null.to_owned()));
+        assert_eq!(Destination::of(null), Destination::Stream(null.to_owned()));
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path().canonicalize().unwrap();
         let (file, link) = (folder.join("a"), folder.join("newest"));
-        assert_eq!(Place::of(&file), Place::File(file.clone()));
+        assert_eq!(Destination::of(&file), Destination::File(file.clone()));
         std::fs::write(&file, "old").unwrap();
         std::os::unix::fs::symlink("a", &link).unwrap();
-        assert_eq!(Place::of(&link), Place::File(file));
+        assert_eq!(Destination::of(&link), Destination::File(file));
     }
 }

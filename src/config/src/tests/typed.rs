@@ -13,7 +13,7 @@ fn around(value: &str) -> Vec<String> {
     ]
 }
 
-fn refused(planted: &Planted, expected: &[&str]) {
+fn refused(planted: &FakeEnvironment, expected: &[&str]) {
     let problems = planted.problems();
     for part in expected {
         assert!(problems.contains(part), "{part} in {problems}");
@@ -23,9 +23,9 @@ fn refused(planted: &Planted, expected: &[&str]) {
 
 #[test]
 fn former_names_of_settings_keep_working() {
-    let former = || Planted::default().variable("PEAT_WRITES_UNDER_WAY_MAX", "8");
+    let former = || FakeEnvironment::default().variable("PEAT_WRITES_UNDER_WAY_MAX", "8");
     let in_file = |key: &str| {
-        Planted::default()
+        FakeEnvironment::default()
             .variable("PEAT_CONFIG", "/c")
             .file("/c", &format!("[cluster]\n{key} = 8"))
     };
@@ -47,13 +47,13 @@ fn whitespace_quotes_and_bom_around_a_value_are_ignored() {
         ("PEAT_TRUSTED_PROXIES", "10.0.0.0/8,192.0.2.7"),
     ] {
         let shown = |value: &str| {
-            let loaded = Planted::default().variable(name, value).load();
+            let loaded = FakeEnvironment::default().variable(name, value).load();
             format!("{:?}", loaded.unwrap_or_else(|problems| panic!("{value:?}: {problems}")))
         };
         let clean = shown(value);
         assert_ne!(
             clean,
-            format!("{:?}", Planted::default().load().unwrap()),
+            format!("{:?}", FakeEnvironment::default().load().unwrap()),
             "{name} has no effect"
         );
         for written in around(value) {
@@ -67,7 +67,7 @@ fn secret_is_the_same_from_file_and_variable_and_quotes_are_rejected() {
     let secret = "canary-canary-canary";
     for written in [format!("{secret} \n"), format!("\u{feff}{secret}\r\n"), format!("\n{secret}")]
     {
-        let file = Planted::default()
+        let file = FakeEnvironment::default()
             .file("/token", &written)
             .variable("PEAT_ADMIN_TOKEN_FILE", " /token\r")
             .variable("PEAT_CLUSTER_TOKEN", &written);
@@ -76,7 +76,7 @@ fn secret_is_the_same_from_file_and_variable_and_quotes_are_rejected() {
         assert_eq!(config.cluster.token.unwrap().expose(), secret);
         assert_eq!(config.secret_files.admin_token.as_deref(), Some(Path::new("/token")));
     }
-    let several = Planted::default()
+    let several = FakeEnvironment::default()
         .variable("PEAT_ADMIN_TOKEN", "one-long-enough-token \r\n\r\n two-long-enough-token");
     let tokens = several.load().unwrap().gateway.admin_token.unwrap();
     assert_eq!(tokens.expose(), "one-long-enough-token\ntwo-long-enough-token");
@@ -85,30 +85,34 @@ fn secret_is_the_same_from_file_and_variable_and_quotes_are_rejected() {
         (format!("PEAT_ADMIN_TOKEN={secret}"), "env file"),
         (format!("{secret}-\u{e4}"), "not valid in an HTTP header"),
     ] {
-        refused(&Planted::default().variable("PEAT_ADMIN_TOKEN", &written), &[reason]);
-        let file = Planted::default().file("/t", &written).variable("PEAT_ADMIN_TOKEN_FILE", "/t");
+        refused(&FakeEnvironment::default().variable("PEAT_ADMIN_TOKEN", &written), &[reason]);
+        let file =
+            FakeEnvironment::default().file("/t", &written).variable("PEAT_ADMIN_TOKEN_FILE", "/t");
         refused(&file, &["gateway.admin_token", reason]);
     }
-    refused(&Planted::default().variable("PEAT_KEK", "'canary'"), &["PEAT_KEK", "quotes"]);
+    refused(&FakeEnvironment::default().variable("PEAT_KEK", "'canary'"), &["PEAT_KEK", "quotes"]);
 }
 
 #[test]
 fn path_that_needs_shell_expansion_is_rejected_from_every_source() {
     let reason = &["which are not expanded"];
     for path in ["~/data", "$HOME/data"] {
-        refused(&Planted::default().variable("PEAT_GATEWAY_DATA_DIR", path), reason);
+        refused(&FakeEnvironment::default().variable("PEAT_GATEWAY_DATA_DIR", path), reason);
         let text = format!("[gateway]\ndata_dir = \"{path}\"");
-        refused(&Planted::default().file("/f", &text).variable("PEAT_CONFIG", "/f"), reason);
-        let problems = Planted::default().load_with(&flags(&[("gateway.data_dir", path)]));
+        refused(
+            &FakeEnvironment::default().file("/f", &text).variable("PEAT_CONFIG", "/f"),
+            reason,
+        );
+        let problems = FakeEnvironment::default().load_with(&flags(&[("gateway.data_dir", path)]));
         assert!(problems.unwrap_err().to_string().contains(reason[0]));
-        refused(&Planted::default().variable("PEAT_KEK_FILE", path), reason);
-        refused(&Planted::default().variable("PEAT_CONFIG", path), reason);
+        refused(&FakeEnvironment::default().variable("PEAT_KEK_FILE", path), reason);
+        refused(&FakeEnvironment::default().variable("PEAT_CONFIG", path), reason);
     }
 }
 
 #[test]
 fn lists_accept_common_separators_but_no_empty_item() {
-    let with = |list| Planted::default().variable("PEAT_TRUSTED_PROXIES", list);
+    let with = |list| FakeEnvironment::default().variable("PEAT_TRUSTED_PROXIES", list);
     for list in ["::1,::2,::3", "::1;::2; ::3", "::1 ::2\n::3", "\"::1\", \"::2\", \"::3\""] {
         assert_eq!(with(list).load().unwrap().gateway.trusted_proxies.len(), 3, "{list}");
     }
@@ -131,13 +135,16 @@ fn peer_addresses_are_host_and_port_and_nothing_more() {
 
 #[test]
 fn lowercase_variable_is_rejected() {
-    refused(&Planted::default().variable("peat_log", "debug"), &["must be uppercase: PEAT_LOG"]);
-    assert!(Planted::default().variable("peat_home", "/srv").load().is_ok());
+    refused(
+        &FakeEnvironment::default().variable("peat_log", "debug"),
+        &["must be uppercase: PEAT_LOG"],
+    );
+    assert!(FakeEnvironment::default().variable("peat_home", "/srv").load().is_ok());
 }
 
 #[test]
 fn backup_dir_inside_the_data_directory_is_detected_in_any_spelling() {
-    let inside = Planted::default()
+    let inside = FakeEnvironment::default()
         .variable("PEAT_GATEWAY_DATA_DIR", "./data/")
         .variable("PEAT_BACKUP_DIR", "data/backups");
     refused(&inside, &["would be lost with it"]);

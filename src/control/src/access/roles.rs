@@ -12,7 +12,7 @@ use peat_gateway_state::{Outcome, Reader, query};
 use super::identify::bindings;
 use super::listing::changeable;
 use super::{Listing, Operation, Resource, authorize};
-use crate::place::Place;
+use crate::formation_ref::FormationRef;
 use crate::{Call, Error, Page, Reply, Service, existing_organization, unexpected};
 
 /// An access check: whether a person would be allowed to perform an operation.
@@ -77,7 +77,7 @@ impl Service {
         let snapshot = self.read(call).await?;
         provider(snapshot.reader(), &grantee.provider)?;
         match (grant.org_id.clone(), grant.app_id.clone()) {
-            (Some(org), Some(app)) => drop(Place { org, app }.formation(&snapshot)?),
+            (Some(org), Some(app)) => drop(FormationRef { org, app }.formation(&snapshot)?),
             (Some(org), None) => existing_organization(&snapshot, &org)?,
             (None, _) => {}
         }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::Chain;
-use crate::place::Place;
+use crate::formation_ref::FormationRef;
 use crate::{Call, Error, Reply, Service};
 
 /// A device's most recent admission. Renewals don't change it.
@@ -40,7 +40,8 @@ impl Service {
         node: &str,
     ) -> Result<Reply<DeviceAdmission>, Error> {
         let (snapshot, chain) = self.chain(call, Some(org), Some(app)).await?;
-        let (Place { org, app }, node) = (Place::parse(org, app)?, MeshNodeId::from_trusted(node));
+        let (FormationRef { org, app }, node) =
+            (FormationRef::parse(org, app)?, MeshNodeId::from_trusted(node));
         let find = move |reader: &dyn Reader| {
             if let Some(entry) =
                 query::marked_entry(reader, Some(&org), AuditMark::Admission(&app, &node))?

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peat_gateway_api_types::audit::entry::AuditEntryView;
-use peat_gateway_cdc::sinks::{AUDIT_KIND, Delivery, Destination, NodeSettings, Opening, SinkType};
+use peat_gateway_cdc::sinks::{
+    AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, SinkType,
+};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::ReportForwarding;
@@ -127,10 +129,10 @@ impl Forwarder {
         let (credentials, _) =
             self.service.forwarding_credentials(owner, Some(self.forwarding.revision)).await?;
         let org = OrgId::from_trusted(chain_name(owner));
-        let opening = Opening {
+        let opening = OpenContext {
             writer: format!("{PLACE}/{org}"),
             epoch: self.work.fence.epoch.unwrap_or_default(),
-            ..Opening::for_trial(&org, &credentials, &self.node)
+            ..OpenContext::for_trial(&org, &credentials, &self.node)
         };
         Ok(SinkType::read(&self.forwarding.settings.sink_type)?.open(&opening)?)
     }

@@ -14,7 +14,7 @@ use peat_gateway_state::record::{AuditMark, Forwarding, ForwardingSettings, Seal
 use peat_gateway_state::{Command, keys, query};
 
 use crate::access::{Operation, Resource, authorize};
-use crate::sinks::sealing::complete;
+use crate::sinks::encryption::complete;
 use crate::{Call, Error, Reply, Service, Snapshot, org_id, seal_domain};
 
 /// A chain's forwarding configuration and progress.

@@ -13,7 +13,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::history::ChangeOrigin;
-use super::{Form, Loaded};
+use super::{Form, LoadedDocument};
 use crate::Error;
 
 /// Maximum number of fields listed. The response indicates if there are more.
@@ -51,7 +51,10 @@ struct FieldValue {
 }
 
 /// Returns a document's fields, and whether the list was truncated.
-pub(super) fn list(loaded: &Loaded<'_>, form: Form) -> Result<(Vec<DocumentField>, bool), Error> {
+pub(super) fn list(
+    loaded: &LoadedDocument<'_>,
+    form: Form,
+) -> Result<(Vec<DocumentField>, bool), Error> {
     let mut walk = Walk { loaded, fields: Vec::new(), edits: OnceCell::new() };
     let stored_in = value_wrapper::stored_in(&loaded.document).filter(|_| form == Form::Said);
     if let Some(wrapper) = stored_in {
@@ -66,7 +69,7 @@ pub(super) fn list(loaded: &Loaded<'_>, form: Form) -> Result<(Vec<DocumentField
 }
 
 struct Walk<'w> {
-    loaded: &'w Loaded<'w>,
+    loaded: &'w LoadedDocument<'w>,
     fields: Vec<DocumentField>,
     /// The last change within each object and to each counter. Built lazily, because it decodes every change.
     edits: OnceCell<HashMap<OpId, ChangeHash>>,

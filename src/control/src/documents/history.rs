@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::{Loaded, texts};
+use super::{LoadedDocument, texts};
 use crate::{Call, Error, Reply, Service};
 
 /// Total patch size in bytes at which a page is cut short.
@@ -70,7 +70,7 @@ impl Service {
     }
 }
 
-impl Loaded<'_> {
+impl LoadedDocument<'_> {
     fn changes(&self, before: usize, limit: usize) -> Result<Vec<DocumentChange>, Error> {
         let mut all = self.document.get_changes_meta(&[]);
         all.truncate(before.saturating_sub(1));

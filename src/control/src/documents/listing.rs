@@ -11,7 +11,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::access::{Operation, Resource, authorize};
-use crate::place::Place;
+use crate::formation_ref::FormationRef;
 use crate::{Call, Error, Page, Reply, Service, Snapshot};
 
 /// Maximum number of collections counted separately. Further collections count only toward the total.
@@ -161,9 +161,9 @@ impl Service {
         &self,
         call: &Call,
         (org, app): (&str, &str),
-    ) -> Result<(Snapshot, Place), Error> {
+    ) -> Result<(Snapshot, FormationRef), Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (place, snapshot) = (Place::parse(org, app)?, self.read(call).await?);
+        let (place, snapshot) = (FormationRef::parse(org, app)?, self.read(call).await?);
         place.formation(&snapshot)?;
         Ok((snapshot, place))
     }
@@ -173,7 +173,7 @@ impl Selection {
     fn scan(
         &self,
         reader: &dyn Reader,
-        place: &Place,
+        place: &FormationRef,
         after: Option<&DocumentKey>,
         mut visit: impl FnMut(DocumentKey, SummaryView) -> bool,
     ) -> Result<(), Error> {

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 use self::fields::DocumentField;
 use self::versions::DocumentVersion;
 use super::access::{Operation, Resource, authorize};
-use super::place::Place;
+use super::formation_ref::FormationRef;
 use super::{Call, Error, Reply, Service};
 
 /// A document with its content.
@@ -66,7 +66,7 @@ pub enum Form {
 
 /// Options for reading a document.
 #[derive(Debug, Default)]
-pub struct Reading {
+pub struct ReadOptions {
     /// The form of the content and of the fields.
     pub form: Form,
     /// The heads of an earlier version, or empty for the latest.
@@ -76,9 +76,9 @@ pub struct Reading {
 }
 
 /// A document that was loaded for one request.
-struct Loaded<'r> {
+struct LoadedDocument<'r> {
     reader: &'r dyn Reader,
-    place: Place,
+    place: FormationRef,
     key: DocumentKey,
     record: Document,
     /// Empty if the document is deleted.
@@ -93,7 +93,7 @@ impl Service {
         org: &str,
         app: &str,
         key: &str,
-        reading: Reading,
+        reading: ReadOptions,
     ) -> Result<Reply<DocumentView>, Error> {
         self.with_document(call, (org, app), key, move |loaded| loaded.view(&reading)).await
     }
@@ -104,10 +104,11 @@ impl Service {
         call: &Call,
         (org, app): (&str, &str),
         key: &str,
-        show: impl FnOnce(Loaded<'_>) -> Result<T, Error> + Send + 'static,
+        show: impl FnOnce(LoadedDocument<'_>) -> Result<T, Error> + Send + 'static,
     ) -> Result<Reply<T>, Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (place, target) = (Place::parse(org, app)?, format!("document/{org}/{app}/{key}"));
+        let (place, target) =
+            (FormationRef::parse(org, app)?, format!("document/{org}/{app}/{key}"));
         let key = DocumentKey::parse(key).map_err(|_| Error::not_found("document", key))?;
         let (snapshot, service, call) = (self.read(call).await?, self.clone(), call.clone());
         let load = move |reader: &dyn Reader| {
@@ -121,14 +122,14 @@ impl Service {
                 target,
             )?;
             let document = peat_gateway_cdc::content::load(&stored)?;
-            show(Loaded { reader, place, key, record: stored.document, document })
+            show(LoadedDocument { reader, place, key, record: stored.document, document })
         };
         snapshot.read_long(load).await
     }
 }
 
-impl Loaded<'_> {
-    fn view(mut self, reading: &Reading) -> Result<DocumentView, Error> {
+impl LoadedDocument<'_> {
+    fn view(mut self, reading: &ReadOptions) -> Result<DocumentView, Error> {
         let changes = self.document.stats().num_changes;
         let versions = self.versions()?;
         let mut heads = texts(&self.record.heads);

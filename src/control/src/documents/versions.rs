@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::{Loaded, texts};
+use super::{LoadedDocument, texts};
 use crate::Error;
 
 /// One version of a diverged document.
@@ -24,7 +24,7 @@ pub struct DocumentVersion {
     content: Option<Box<RawValue>>,
 }
 
-impl Loaded<'_> {
+impl LoadedDocument<'_> {
     /// Returns all versions, the current one first, or `None` if the document is not diverged.
     pub(super) fn versions(&self) -> Result<Option<Vec<DocumentVersion>>, Error> {
         let Some(divergence) = &self.record.divergence else { return Ok(None) };

@@ -13,11 +13,11 @@ use peat_gateway_state::record::{
 use peat_gateway_state::{Actor, Command, EntryPosition, Envelope, Outcome, apply, codec, query};
 use zeroize::Zeroizing;
 
-use super::attempts::Asker;
-use super::authority::{Mesh, Sealed, Wanted};
+use super::attempts::DeviceRequest;
+use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
 use super::tokens::{token_refused, usable_token};
-use super::{Applicant, Evidence, Place, check_new_name, node_id, vouching};
+use super::{Applicant, Evidence, FormationRef, check_new_name, node_id, vouching};
 use crate::{Error, Kind, Reply, Service, Snapshot, unexpected};
 
 /// A device's tier unless a token or an operator sets another.
@@ -25,7 +25,7 @@ pub(super) const OPEN_TIER: Tier = Tier::Tactical;
 /// The permissions of a device that is admitted without a token or operator approval: none.
 const OPEN_PERMISSIONS: u8 = 0;
 
-impl<'a> From<&'a Applicant> for Asker<'a> {
+impl<'a> From<&'a Applicant> for DeviceRequest<'a> {
     fn from(applicant: &'a Applicant) -> Self {
         let Applicant { org, app, key, node_id, source, .. } = applicant;
         Self { source, org, app, node_id, key: *key, applicant: Some(applicant) }
@@ -68,7 +68,7 @@ enum Plan {
     /// The device is enrolled, and most of its certificate's lifetime has passed. The mesh protocol has no
     /// other way to renew.
     Renew(Box<Certificate>),
-    Issue(Box<Wanted>, Entitlement),
+    Issue(Box<CertificateSpec>, Entitlement),
     /// The identity provider verifies the credential, and the admission rules decide.
     AskProvider(Evidence),
     /// Propose this command, which records that the device is pending operator approval.
@@ -88,7 +88,7 @@ impl Service {
     ) -> Result<Reply<Admission>, Error> {
         let Applicant { org, app, node_id, key, .. } = &applicant;
         let claim = Claim::new(proof, Purpose::Enroll, (org, app), node_id, *key);
-        self.bounded(Asker::from(&applicant), self.admit(&applicant, Some(claim))).await
+        self.bounded(DeviceRequest::from(&applicant), self.admit(&applicant, Some(claim))).await
     }
 
     /// Enrolls a device, records its request, or returns an earlier decision. A certificate that is past two
@@ -99,7 +99,7 @@ impl Service {
     /// `token_required` and `token_refused`; `quota_exceeded`, `enrollment_quota_exceeded`,
     /// `too_many_requests`, `too_many_attempts`; `key_provider_unavailable`, which consumes nothing.
     pub async fn enroll(&self, applicant: Applicant) -> Result<Reply<Admission>, Error> {
-        self.bounded(Asker::from(&applicant), self.admit(&applicant, None)).await
+        self.bounded(DeviceRequest::from(&applicant), self.admit(&applicant, None)).await
     }
 
     /// Proposes a device's command. Rejections by `apply` remain in the audit log permanently, so a command from
@@ -121,7 +121,7 @@ impl Service {
         applicant: &Applicant,
         mut claim: Option<Claim>,
     ) -> Result<Reply<Admission>, Error> {
-        let place = Place::parse(&applicant.org, &applicant.app)?;
+        let place = FormationRef::parse(&applicant.org, &applicant.app)?;
         let node = node_id(&applicant.node_id)?;
         // The local state is sufficient for a proposal, because `apply` decides. But this node may be lagging,
         // so rejecting a device or revealing a secret requires a linearizable read.
@@ -168,7 +168,7 @@ impl Service {
                     };
                 let (allowance, entitlement) = self.judge(&place, &formation, vouched).await?;
                 let usual_ms = formation.enrollment_settings().certificate_validity_ms;
-                let wanted = Wanted {
+                let wanted = CertificateSpec {
                     subject: applicant.key,
                     node_id: node,
                     tier: allowance.tier,
@@ -185,8 +185,8 @@ impl Service {
     async fn issue_to(
         &self,
         applicant: &Applicant,
-        (place, formation, sealed): (&Place, Formation, Sealed),
-        wanted: Wanted,
+        (place, formation, sealed): (&FormationRef, Formation, EncryptedGenesis),
+        wanted: CertificateSpec,
         entitlement: Entitlement,
         claim: Option<Claim>,
     ) -> Result<Reply<Admission>, Error> {
@@ -226,17 +226,17 @@ impl Service {
     fn prepare(
         &self,
         snapshot: &Snapshot,
-        place: &Place,
+        place: &FormationRef,
         node: &MeshNodeId,
         applicant: &Applicant,
-    ) -> Result<(Plan, Formation, Sealed, u64), Error> {
+    ) -> Result<(Plan, Formation, EncryptedGenesis, u64), Error> {
         let formation = place.formation(snapshot)?;
         if formation.status == FormationStatus::Suspended {
             let detail = "the formation is suspended; devices can't enroll until it is resumed";
             return Err(Error::new(Kind::Conflict, code::FORMATION_SUSPENDED, detail));
         }
         let plan = plan(snapshot, place, &formation, node, applicant)?;
-        let sealed = Sealed::of(place, &formation, snapshot)?;
+        let sealed = EncryptedGenesis::of(place, &formation, snapshot)?;
         Ok((plan, formation, sealed, snapshot.index()))
     }
 
@@ -276,12 +276,12 @@ fn foresee(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
 /// Decides the next step for an applicant, based on this view.
 fn plan(
     snapshot: &Snapshot,
-    place: &Place,
+    place: &FormationRef,
     formation: &Formation,
     node: &MeshNodeId,
     applicant: &Applicant,
 ) -> Result<Plan, Error> {
-    let Place { org, app } = place;
+    let FormationRef { org, app } = place;
     let (reader, key) = (snapshot.reader(), &applicant.key);
     // The cluster clock doesn't advance while there are no writes.
     let now = query::clock(reader)?.now.max(unix_ms());
@@ -301,7 +301,7 @@ fn plan(
     }
     let wanted = |tier, permissions, validity_ms| {
         let (subject, node_id) = (*key, node.clone());
-        Box::new(Wanted { subject, node_id, tier, permissions, validity_ms })
+        Box::new(CertificateSpec { subject, node_id, tier, permissions, validity_ms })
     };
     let validity_ms = formation.enrollment_settings().certificate_validity_ms;
     match (formation.enrollment_policy, &applicant.token) {

@@ -14,7 +14,7 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::source_network;
 
 use super::tokens::usable_token;
-use super::{Applicant, Place};
+use super::{Applicant, FormationRef};
 use crate::{Error, Kind, Service};
 
 /// The window over which rejections are counted.
@@ -31,7 +31,7 @@ const OTHERS: &str = "";
 
 /// This node's rejection counts for the current window.
 #[derive(Debug)]
-pub(crate) struct Attempts(Mutex<Window>);
+pub(crate) struct EnrollmentLimiter(Mutex<Window>);
 
 #[derive(Debug)]
 struct Window {
@@ -40,7 +40,7 @@ struct Window {
     organizations: HashMap<String, u32>,
 }
 
-impl Default for Attempts {
+impl Default for EnrollmentLimiter {
     fn default() -> Self {
         let (sources, organizations) = (HashMap::new(), HashMap::new());
         Self(Mutex::new(Window { began: Instant::now(), sources, organizations }))
@@ -61,7 +61,7 @@ impl Window {
     }
 }
 
-impl Attempts {
+impl EnrollmentLimiter {
     /// Blocks a source that was rejected too often in this window.
     ///
     /// # Errors
@@ -103,7 +103,7 @@ impl Attempts {
 }
 
 /// The details of a device that determine whether its request is rate-limited.
-pub(super) struct Asker<'a> {
+pub(super) struct DeviceRequest<'a> {
     /// The device's address without the port, used to count rejections.
     pub(super) source: &'a str,
     pub(super) org: &'a str,
@@ -125,10 +125,10 @@ impl Service {
     /// Runs a device's request under the rate limits, and counts it if it is rejected.
     pub(super) async fn bounded<T>(
         &self,
-        asker: Asker<'_>,
+        asker: DeviceRequest<'_>,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let Asker { source, org, .. } = asker;
+        let DeviceRequest { source, org, .. } = asker;
         if let Err(too_many) = self.attempts.check(source, org)
             && !self.is_known(&asker).await
         {
@@ -148,13 +148,13 @@ impl Service {
 
     /// Returns whether a device presents a valid token or a certified key, according to this node's state.
     /// Possession of the key is verified later.
-    async fn is_known(&self, asker: &Asker<'_>) -> bool {
+    async fn is_known(&self, asker: &DeviceRequest<'_>) -> bool {
         if let Some(applicant) = asker.applicant
             && matches!(Box::pin(self.shows_signed_proof(applicant)).await, Ok(true))
         {
             return true;
         }
-        let Ok(place) = Place::parse(asker.org, asker.app) else { return false };
+        let Ok(place) = FormationRef::parse(asker.org, asker.app) else { return false };
         let Ok(snapshot) = self.read_here().await else { return false };
         let now = unix_ms();
         let token = asker.applicant.and_then(|applicant| applicant.token.as_deref());
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn source_with_too_many_rejections_is_blocked_and_others_are_not() {
-        let attempts = Attempts::default();
+        let attempts = EnrollmentLimiter::default();
         for _ in 0..PER_SOURCE_MAX {
             attempts.check("192.0.2.1", "acme").unwrap();
             attempts.refused("192.0.2.1", "acme");
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn addresses_in_one_ipv6_network_count_as_one_source() {
-        let attempts = Attempts::default();
+        let attempts = EnrollmentLimiter::default();
         for number in 0..PER_SOURCE_MAX {
             attempts.refused(&format!("2001:db8::{number:x}"), "acme");
         }
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn many_sources_hit_the_organization_limit_and_use_bounded_memory() {
-        let attempts = Attempts::default();
+        let attempts = EnrollmentLimiter::default();
         for number in 0..PER_ORGANIZATION_MAX {
             attempts.check(&number.to_string(), "acme").unwrap();
             attempts.refused(&number.to_string(), "acme");

@@ -12,7 +12,7 @@ use peat_gateway_state::record::{Formation, SealedSecret, Tier};
 use zeroize::Zeroizing;
 
 use super::proof::Claim;
-use super::{Place, tier_on_wire};
+use super::{FormationRef, tier_on_wire};
 use crate::{Error, Service, Snapshot, binding, seal_domain};
 
 /// Certificates are backdated by this many ms, because a device's clock may be slow.
@@ -20,7 +20,7 @@ pub(super) const BACKDATED_MS: u64 = 60_000;
 
 /// The contents of a certificate to sign.
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
+pub(super) struct CertificateSpec {
     pub(super) subject: PublicKey,
     pub(super) node_id: MeshNodeId,
     pub(super) tier: Tier,
@@ -40,20 +40,20 @@ pub(super) struct Mesh {
 
 /// The genesis that a thread decrypted most recently. Zeroized when the signing queue is empty.
 #[derive(Default)]
-pub(crate) struct Opened(Option<(Sealed, Genesis, Mesh)>);
+pub(crate) struct GenesisCache(Option<(EncryptedGenesis, Genesis, Mesh)>);
 
 /// A formation's encrypted genesis and the values of its binding, read from a single view.
 #[derive(PartialEq, Eq)]
-pub(super) struct Sealed {
-    place: Place,
+pub(super) struct EncryptedGenesis {
+    place: FormationRef,
     mesh_id: String,
     genesis: SealedSecret,
     seal_domain: [u8; 16],
 }
 
-impl Sealed {
+impl EncryptedGenesis {
     pub(super) fn of(
-        place: &Place,
+        place: &FormationRef,
         formation: &Formation,
         snapshot: &Snapshot,
     ) -> Result<Self, Error> {
@@ -77,8 +77,8 @@ impl Service {
     /// The errors of [`Claim::check`]; `key_provider_unavailable`, which consumes nothing; `invalid_node_id`.
     pub(super) async fn sign(
         &self,
-        sealed: Sealed,
-        wanted: Option<Wanted>,
+        sealed: EncryptedGenesis,
+        wanted: Option<CertificateSpec>,
         claim: Option<Claim>,
     ) -> Result<(Mesh, Option<SignedCertificate>), Error> {
         // Fetch the data key first, so that a slow key provider doesn't block a signing thread.
@@ -106,8 +106,8 @@ impl Service {
     }
 }
 
-fn sign(genesis: &Genesis, wanted: Wanted) -> Result<SignedCertificate, Error> {
-    let Wanted { subject, node_id, tier, permissions, validity_ms } = wanted;
+fn sign(genesis: &Genesis, wanted: CertificateSpec) -> Result<SignedCertificate, Error> {
+    let CertificateSpec { subject, node_id, tier, permissions, validity_ms } = wanted;
     let now = unix_ms();
     let expires_at = if validity_ms == 0 { 0 } else { now.saturating_add(validity_ms) };
     let issued_at = now.saturating_sub(BACKDATED_MS);

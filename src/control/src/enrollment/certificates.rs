@@ -10,12 +10,12 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{Certificate, Formation, Revocation, Tier};
 use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 
-use super::attempts::Asker;
-use super::authority::{Mesh, Sealed, Wanted};
+use super::attempts::DeviceRequest;
+use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
-use super::{Place, check_new_name, node_id, tier_from_wire, validity};
+use super::{FormationRef, check_new_name, node_id, tier_from_wire, validity};
 use crate::access::{Operation, Resource, authorize};
-use crate::meant::check_validity;
+use crate::unit_checks::check_validity;
 use crate::{Call, Error, Page, Reply, Service, unexpected};
 
 /// An operator's request to certify a key.
@@ -93,12 +93,12 @@ impl Service {
         limit: usize,
     ) -> Result<Reply<Vec<Certificate>>, Error> {
         authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let snapshot = self.read(call).await?;
         place.formation(&snapshot)?;
         let now = unix_ms();
         let until = now.saturating_add(within_ms);
-        let Place { org, app } = &place;
+        let FormationRef { org, app } = &place;
         let value = query::certificates_expiring(snapshot.reader(), org, app, now, until, limit)?;
         Ok(Reply { value, index: snapshot.index() })
     }
@@ -115,10 +115,10 @@ impl Service {
         node: &str,
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let snapshot = self.read(call).await?;
         place.formation(&snapshot)?;
-        let Place { org, app } = &place;
+        let FormationRef { org, app } = &place;
         let node_id = MeshNodeId::from_trusted(node);
         let value = query::certificate(snapshot.reader(), org, app, &node_id)?
             .ok_or_else(|| Error::not_found("certificate of", node))?;
@@ -138,23 +138,23 @@ impl Service {
         new: NewCertificate,
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let node_id = node_id(&new.node_id)?;
         check_validity("/certificate_validity_ms", new.validity_ms)?;
         let (validity_ms, sealed) = {
             let snapshot = self.read_newest(call.consistency.min_index).await?;
             let formation = place.formation(&snapshot)?;
-            let Place { org, app } = &place;
+            let FormationRef { org, app } = &place;
             let present = query::certificate(snapshot.reader(), org, app, &node_id)?;
             if present.is_none_or(|present| present.subject != new.key) {
                 check_new_name(&node_id)?;
             }
             let settings = formation.enrollment_settings();
             let validity_ms = new.validity_ms.unwrap_or(settings.certificate_validity_ms);
-            (validity_ms, Sealed::of(&place, &formation, &snapshot)?)
+            (validity_ms, EncryptedGenesis::of(&place, &formation, &snapshot)?)
         };
         let NewCertificate { key: subject, tier, permissions, .. } = new;
-        let wanted = Wanted { subject, node_id, tier, permissions, validity_ms };
+        let wanted = CertificateSpec { subject, node_id, tier, permissions, validity_ms };
         let (_, signed) = self.sign(sealed, Some(wanted), None).await?;
         let signed = signed.ok_or_else(|| Error::internal("nothing was signed"))?;
         let command = issue(place, signed, Entitlement::Operator);
@@ -173,7 +173,7 @@ impl Service {
         encoded: Vec<u8>,
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let found = read(&encoded)?;
         let claims = found.claims();
         let mesh_id = {
@@ -212,13 +212,13 @@ impl Service {
         let claims = presented.as_ref().map(MeshCertificate::claims);
         let key = PublicKey(claims.map_or([0; 32], |claims| claims.subject_key));
         let node_id = claims.map_or("", |claims| claims.node_id.as_str());
-        let asker = Asker { source, org, app, node_id, key, applicant: None };
+        let asker = DeviceRequest { source, org, app, node_id, key, applicant: None };
         self.bounded(asker, self.renew(&renewal)).await
     }
 
     async fn renew(&self, renewal: &Renewal) -> Result<Reply<Certificate>, Error> {
         let Renewal { org, app, certificate: encoded, proof, source, request_id } = renewal;
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let presented = read(encoded)?;
         let claims = presented.claims();
         let key = PublicKey(claims.subject_key);
@@ -231,7 +231,7 @@ impl Service {
             let current = query::certificate(snapshot.reader(), &place.org, &place.app, &node)?
                 .filter(|current| current.subject == key)
                 .ok_or_else(|| Error::not_found("certificate of", node.as_str()))?;
-            let sealed = Sealed::of(&place, &formation, &snapshot)?;
+            let sealed = EncryptedGenesis::of(&place, &formation, &snapshot)?;
             (formation, current, sealed, snapshot.index())
         };
         let now = unix_ms();
@@ -246,9 +246,9 @@ impl Service {
     /// Signs and proposes the successor of `current`. The source and request ID are for the audit log.
     pub(super) async fn renew_current(
         &self,
-        place: Place,
+        place: FormationRef,
         formation: &Formation,
-        sealed: Sealed,
+        sealed: EncryptedGenesis,
         current: Certificate,
         (source, request_id): (&str, &str),
     ) -> Result<(Mesh, Reply<Certificate>), Error> {
@@ -260,7 +260,7 @@ impl Service {
             request_id: request_id.to_owned(),
             method: None,
         };
-        let wanted = Wanted { subject, node_id, tier, permissions, validity_ms };
+        let wanted = CertificateSpec { subject, node_id, tier, permissions, validity_ms };
         let (mesh, signed) = self.sign(sealed, Some(wanted), None).await?;
         let command = Command::RenewCertificate(RenewCertificate {
             org_id: place.org,
@@ -286,7 +286,7 @@ impl Service {
         revoking: Revoking,
     ) -> Result<Reply<(Option<Certificate>, u32)>, Error> {
         authorize(&call.caller, Operation::RevokeCertificate, Resource::Formation(org, app))?;
-        let Place { org: org_id, app: app_id } = Place::parse(org, app)?;
+        let FormationRef { org: org_id, app: app_id } = FormationRef::parse(org, app)?;
         let node_id = MeshNodeId::from_trusted(node);
         let Revoking { reason, eject, key: subject } = revoking;
         let command = RevokeCertificate { org_id, app_id, node_id, reason, eject, subject };
@@ -328,11 +328,11 @@ fn read(encoded: &[u8]) -> Result<MeshCertificate, Error> {
 }
 
 pub(super) fn issue(
-    place: Place,
+    place: FormationRef,
     certificate: SignedCertificate,
     entitlement: Entitlement,
 ) -> Command {
-    let Place { org: org_id, app: app_id } = place;
+    let FormationRef { org: org_id, app: app_id } = place;
     Command::IssueCertificate(IssueCertificate { org_id, app_id, certificate, entitlement })
 }
 

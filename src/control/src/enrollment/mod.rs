@@ -17,7 +17,7 @@
 //! * [`authority`]: signing with a formation's genesis.
 //! * [`proof`]: proof of possession of a device's key.
 //! * [`vouching`]: credentials from identity providers.
-//! * [`rules`], [`rulebook`]: the admission rules that apply to those credentials.
+//! * [`rules`], [`rule_set`]: the admission rules that apply to those credentials.
 //! * [`attempts`]: rate limits on rejected requests.
 
 pub mod admission;
@@ -25,11 +25,11 @@ mod applicant;
 mod attempts;
 mod authority;
 pub mod certificates;
+mod gateway_certificate;
 pub mod inbox;
-mod own;
 pub mod proof;
 pub mod requests;
-mod rulebook;
+mod rule_set;
 pub mod rules;
 pub mod tokens;
 mod validity;
@@ -37,9 +37,9 @@ pub mod vouching;
 
 pub use admission::{Admission, Enrolled};
 pub use applicant::{Applicant, Evidence, Vouching};
-pub(super) use attempts::Attempts;
-pub(super) use authority::Opened;
-pub(super) use rulebook::Rulebooks;
+pub(super) use attempts::EnrollmentLimiter;
+pub(super) use authority::GenesisCache;
+pub(super) use rule_set::RuleSetCache;
 
 use peat_gateway_api_types::invisible_chars::is_hidden;
 use peat_gateway_mesh::certificate as wire;
@@ -47,7 +47,7 @@ use peat_gateway_state::ids::MeshNodeId;
 use peat_gateway_state::record::Tier;
 
 use super::Error;
-use super::place::Place;
+use super::formation_ref::FormationRef;
 
 fn node_id(text: &str) -> Result<MeshNodeId, Error> {
     MeshNodeId::parse(text)

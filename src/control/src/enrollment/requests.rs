@@ -8,12 +8,12 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{Certificate, EnrollmentRequest, Tier};
 use peat_gateway_state::{Command, Outcome, codec, query};
 
-use super::Place;
+use super::FormationRef;
 use super::admission::OPEN_TIER;
-use super::authority::{Sealed, Wanted};
+use super::authority::{CertificateSpec, EncryptedGenesis};
 use super::certificates::certificate;
 use crate::access::{Operation, Resource, authorize};
-use crate::meant::check_validity;
+use crate::unit_checks::check_validity;
 use crate::{Call, Error, Kind, Page, Reply, Service, Snapshot, unexpected};
 
 /// The terms of an operator's approval. Only the node ID comes from the device's request, and it must match
@@ -62,13 +62,13 @@ impl Service {
         approval: Approval,
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let subject = public_key(key)?;
         check_validity("/certificate_validity_ms", approval.validity_ms)?;
         let (wanted, sealed) = {
             let snapshot = self.read_newest(call.consistency.min_index).await?;
             let formation = place.formation(&snapshot)?;
-            let Place { org, app } = &place;
+            let FormationRef { org, app } = &place;
             let request = query::enrollment_request(snapshot.reader(), org, app, &subject)?;
             // An approval removes its request, so a retry would find none.
             if request.is_none()
@@ -89,14 +89,14 @@ impl Service {
                 ));
             }
             let validity_ms = formation.enrollment_settings().certificate_validity_ms;
-            let wanted = Wanted {
+            let wanted = CertificateSpec {
                 subject,
                 node_id: request.node_id,
                 tier: approval.tier.unwrap_or(OPEN_TIER),
                 permissions: approval.permissions,
                 validity_ms: approval.validity_ms.unwrap_or(validity_ms),
             };
-            (wanted, Sealed::of(&place, &formation, &snapshot)?)
+            (wanted, EncryptedGenesis::of(&place, &formation, &snapshot)?)
         };
         let (_, signed) = self.sign(sealed, Some(wanted), None).await?;
         let command = Command::IssueCertificate(IssueCertificate {
@@ -121,7 +121,7 @@ impl Service {
         reason: String,
     ) -> Result<Reply<EnrollmentRequest>, Error> {
         authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
-        let Place { org, app } = Place::parse(org, app)?;
+        let FormationRef { org, app } = FormationRef::parse(org, app)?;
         let subject = public_key(key)?;
         let command =
             Command::DenyEnrollment(DenyEnrollment { org_id: org, app_id: app, subject, reason });
@@ -140,7 +140,7 @@ impl Service {
         key: &str,
     ) -> Result<Reply<EnrollmentRequest>, Error> {
         authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
-        let Place { org, app } = Place::parse(org, app)?;
+        let FormationRef { org, app } = FormationRef::parse(org, app)?;
         let command = ReopenEnrollment { org_id: org, app_id: app, subject: public_key(key)? };
         self.change_request(call, Command::ReopenEnrollment(command)).await
     }

@@ -6,12 +6,12 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::RuleTerms;
 use peat_gateway_state::{Command, Outcome};
 
-use super::Place;
-use super::rulebook::Case;
-pub use super::rulebook::{Rule, Verdict};
+use super::FormationRef;
+use super::rule_set::RuleInput;
+pub use super::rule_set::{Rule, Verdict};
 use crate::access::{Operation, Resource, authorize};
-use crate::meant::check_validity;
 use crate::providers::{DeviceProviders, Proof};
+use crate::unit_checks::check_validity;
 use crate::{Call, Error, Kind, Reply, Service, existing_organization, org_id, unexpected};
 
 /// The input of a simulation of admission rules.
@@ -134,7 +134,7 @@ impl Service {
         specimen: Specimen,
     ) -> Result<Reply<Simulation>, Error> {
         authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let (rulebook, index) = {
             let snapshot = self.read(call).await?;
             place.formation(&snapshot)?;
@@ -159,7 +159,7 @@ impl Service {
             },
         };
         let simulate = move || {
-            let case = Case { app: &place.app, idp_id: idp_id.as_deref(), claims: &claims };
+            let case = RuleInput { app: &place.app, idp_id: idp_id.as_deref(), claims: &claims };
             let deciding = rulebook.deciding(case).cloned();
             let verdicts =
                 rulebook.rules.iter().map(|rule| (rule.clone(), rule.verdict(case))).collect();

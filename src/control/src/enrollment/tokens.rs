@@ -9,9 +9,9 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use super::Place;
+use super::FormationRef;
 use crate::access::{Operation, Resource, authorize};
-use crate::meant::{check_end, check_validity};
+use crate::unit_checks::{check_end, check_validity};
 use crate::{
     Call, Error, Kind, Page, Reply, Service, Snapshot, existing_organization, org_id, unexpected,
 };
@@ -23,7 +23,7 @@ const SECRET_BYTES: usize = 20;
 
 /// Returns whether a string has the format of an enrollment token.
 pub fn is_token(text: &str) -> bool {
-    Shown::parse(text).is_some()
+    PresentedToken::parse(text).is_some()
 }
 
 /// The request to create an enrollment token.
@@ -54,12 +54,12 @@ pub struct MadeToken {
 }
 
 /// A token as presented by a device.
-pub(super) struct Shown {
+pub(super) struct PresentedToken {
     pub(super) token_id: TokenId,
     pub(super) secret_hash: Hash32,
 }
 
-impl Shown {
+impl PresentedToken {
     /// Parses a token. Returns `None` if the text isn't in this gateway's format.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (token_id, secret) = text.trim().strip_prefix(PREFIX)?.split_once('_')?;
@@ -84,7 +84,7 @@ impl Service {
         new: NewToken,
     ) -> Result<Reply<MadeToken>, Error> {
         authorize(&call.caller, Operation::CreateToken, Resource::Formation(org, &new.app_id))?;
-        let Place { org, app } = Place::parse(org, &new.app_id)?;
+        let FormationRef { org, app } = FormationRef::parse(org, &new.app_id)?;
         check_end("/expires_at", new.expires_at)?;
         check_validity("/certificate_validity_ms", new.certificate_validity_ms)?;
         let token_id = TokenId::from_trusted(ulid::Ulid::generate().to_string());
@@ -212,11 +212,11 @@ fn token(reply: Reply<Outcome>) -> Result<Reply<EnrollmentToken>, Error> {
 /// Looks up a presented token. The error doesn't reveal why a token is unusable.
 pub(super) fn usable_token(
     snapshot: &Snapshot,
-    place: &Place,
+    place: &FormationRef,
     shown: &str,
     now: u64,
 ) -> Result<EnrollmentToken, Error> {
-    let token = match Shown::parse(shown) {
+    let token = match PresentedToken::parse(shown) {
         Some(shown) => query::token(snapshot.reader(), &place.org, &shown.token_id)?
             .filter(|token| token.secret_hash.0.ct_eq(&shown.secret_hash.0).into()),
         None => None,
@@ -237,12 +237,12 @@ mod tests {
 
     #[test]
     fn only_well_formed_tokens_are_parsed() {
-        let shown = Shown::parse("peat_01J9ZQ_abcdef").unwrap();
+        let shown = PresentedToken::parse("peat_01J9ZQ_abcdef").unwrap();
         assert_eq!((shown.token_id.as_str(), shown.secret_hash), ("01J9ZQ", hash("abcdef")));
         for other in
             ["", "peat_", "peat_x", "peat__", "peat_a b_c", "Bearer peat_a_b", "eyJhbGciOi.x.y"]
         {
-            assert!(Shown::parse(other).is_none(), "{other}");
+            assert!(PresentedToken::parse(other).is_none(), "{other}");
         }
     }
 }

@@ -17,8 +17,8 @@ use peat_gateway_state::record::{Allowance, EnrollmentPolicy, Formation, Voucher
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 
-use super::rulebook::Case;
-use super::{Applicant, Evidence, Place, Vouching, tokens};
+use super::rule_set::RuleInput;
+use super::{Applicant, Evidence, FormationRef, Vouching, tokens};
 use crate::providers::{DeviceProviders, Proof, Vouched};
 use crate::{Error, Kind, Reply, Service, Snapshot};
 
@@ -31,7 +31,7 @@ pub(super) fn shows_foreign_proof(applicant: &Applicant) -> bool {
 /// Returns the credential for a provider to verify, or `None` if the enrollment doesn't rely on a provider.
 pub(super) fn evidence(
     snapshot: &Snapshot,
-    place: &Place,
+    place: &FormationRef,
     formation: &Formation,
     applicant: &Applicant,
 ) -> Result<Option<Evidence>, Error> {
@@ -68,7 +68,7 @@ impl Service {
         // This is unauthenticated and each code loads the provider, so codes are rate-limited like rejections.
         self.attempts.check(source, org)?;
         self.attempts.refused(source, org);
-        let place = Place::parse(org, app)?;
+        let place = FormationRef::parse(org, app)?;
         let (formation, index) = {
             let snapshot = self.read_newest(0).await?;
             (place.formation(&snapshot)?, snapshot.index())
@@ -85,7 +85,7 @@ impl Service {
     /// can be pending.
     pub(super) async fn vouched(
         &self,
-        place: &Place,
+        place: &FormationRef,
         applicant: &Applicant,
         evidence: Evidence,
         min_index: u64,
@@ -111,7 +111,7 @@ impl Service {
     /// Returns whether an applicant presents a credential with a valid provider signature. Credentials that only
     /// the provider itself can validate don't count.
     pub(super) async fn shows_signed_proof(&self, applicant: &Applicant) -> Result<bool, Error> {
-        let place = Place::parse(&applicant.org, &applicant.app)?;
+        let place = FormationRef::parse(&applicant.org, &applicant.app)?;
         let found = {
             let snapshot = self.read_here().await?;
             evidence(&snapshot, &place, &place.formation(&snapshot)?, applicant)?
@@ -129,13 +129,14 @@ impl Service {
     /// Applies the admission rules. A denial doesn't reveal the rules to the device.
     pub(super) async fn judge(
         &self,
-        place: &Place,
+        place: &FormationRef,
         formation: &Formation,
         vouched: Vouched,
     ) -> Result<(Allowance, Entitlement), Error> {
         let Vouched { provider, method, identity, .. } = vouched;
         let rulebook = self.rulebooks.of(&self.read_here().await?, &place.org)?;
-        let case = Case { app: &place.app, idp_id: Some(&provider.id), claims: &identity.claims };
+        let case =
+            RuleInput { app: &place.app, idp_id: Some(&provider.id), claims: &identity.claims };
         let rule = rulebook.deciding(case).map(|rule| &rule.stored);
         let Some((rule, allowance)) = rule.and_then(|rule| Some((rule, rule.terms.allows?))) else {
             let denied_by = rule.map(|rule| rule.id.id.as_str());

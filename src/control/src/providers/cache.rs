@@ -11,7 +11,7 @@ use peat_gateway_state::record::Provider;
 use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
-use super::checker::Checker;
+use super::verifier::CredentialVerifier;
 use super::{Described, ProviderKind, UsedFor};
 use crate::{Error, Kind, Service, Snapshot, seal_domain};
 
@@ -20,15 +20,15 @@ const CACHED_MAX: usize = 4096;
 
 /// The providers that this node has used.
 #[derive(Default)]
-pub(crate) struct Cache(Mutex<HashMap<ScopedId, Arc<Cached>>>);
+pub(crate) struct Cache(Mutex<HashMap<ScopedId, Arc<CachedProvider>>>);
 
 /// One revision of a provider.
-pub(super) struct Cached {
+pub(super) struct CachedProvider {
     pub(super) described: Described,
-    checker: OnceCell<Checker>,
+    checker: OnceCell<CredentialVerifier>,
 }
 
-impl Cached {
+impl CachedProvider {
     pub(super) fn name(&self) -> &ScopedId {
         &self.described.record.name
     }
@@ -45,7 +45,7 @@ impl Cache {
         snapshot: &Snapshot,
         owner: Option<&OrgId>,
         used_for: UsedFor,
-    ) -> Result<Vec<Arc<Cached>>, Error> {
+    ) -> Result<Vec<Arc<CachedProvider>>, Error> {
         let records = query::owned_by::<Provider>(snapshot.reader(), owner)?.into_iter();
         let mut all = records.map(|record| self.of(record)).collect::<Result<Vec<_>, _>>()?;
         all.retain(|provider| provider.described.serves(used_for));
@@ -57,7 +57,7 @@ impl Cache {
         &self,
         snapshot: &Snapshot,
         name: &str,
-    ) -> Result<Option<Arc<Cached>>, Error> {
+    ) -> Result<Option<Arc<CachedProvider>>, Error> {
         Ok(self
             .named(snapshot, name)?
             .filter(|provider| provider.described.serves(UsedFor::People)))
@@ -68,12 +68,12 @@ impl Cache {
         &self,
         snapshot: &Snapshot,
         name: &str,
-    ) -> Result<Option<Arc<Cached>>, Error> {
+    ) -> Result<Option<Arc<CachedProvider>>, Error> {
         let Ok(name) = ScopedId::parse(name) else { return Ok(None) };
         query::scoped(snapshot.reader(), &name)?.map(|record| self.of(record)).transpose()
     }
 
-    pub(super) fn of(&self, record: Provider) -> Result<Arc<Cached>, Error> {
+    pub(super) fn of(&self, record: Provider) -> Result<Arc<CachedProvider>, Error> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = all.get(&record.name).filter(|known| known.described.record == record)
         {
@@ -82,8 +82,10 @@ impl Cache {
         if all.len() >= CACHED_MAX {
             all.extract_if(|_, _| true).next();
         }
-        let new =
-            Arc::new(Cached { described: Described::read(record)?, checker: OnceCell::new() });
+        let new = Arc::new(CachedProvider {
+            described: Described::read(record)?,
+            checker: OnceCell::new(),
+        });
         all.insert(new.name().clone(), new.clone());
         Ok(new)
     }
@@ -91,11 +93,19 @@ impl Cache {
 
 impl Service {
     /// Returns a provider's verifier, building it on first use.
-    pub(super) async fn checker<'p>(&self, provider: &'p Cached) -> Result<&'p Checker, Error> {
+    pub(super) async fn checker<'p>(
+        &self,
+        provider: &'p CachedProvider,
+    ) -> Result<&'p CredentialVerifier, Error> {
         let build = || {
             Box::pin(async {
                 let secret = self.provider_secret(&provider.described).await?;
-                Checker::new(self, provider.name(), &provider.described.definition.protocol, secret)
+                CredentialVerifier::new(
+                    self,
+                    provider.name(),
+                    &provider.described.definition.protocol,
+                    secret,
+                )
             })
         };
         provider.checker.get_or_try_init(build).await

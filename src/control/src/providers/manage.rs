@@ -8,8 +8,8 @@ use peat_gateway_state::record::SealedSecret;
 use peat_gateway_state::{Outcome, query};
 
 use super::cache::secret_binding;
-use super::checker::Checker;
 use super::definition::invalid;
+use super::verifier::CredentialVerifier;
 use super::{Changes, Definition, Described, Protocol, ProviderKind, UsedFor, no_provider};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, Service, existing_organization, org_id, unexpected};
@@ -40,7 +40,7 @@ impl Service {
             protocol: protocol.clone(),
         };
         let definition = defaults.changed(protocol, &given)?;
-        Checker::new(self, &name, &definition.protocol, None)?;
+        CredentialVerifier::new(self, &name, &definition.protocol, None)?;
         let mut put =
             self.prepare_put(name, None, &definition, given.client_secret.as_ref()).await?;
         put.enabled = given.enabled.unwrap_or(true);
@@ -74,7 +74,7 @@ impl Service {
             before.definition.changed(Protocol::read(old.kind(), settings)?, &changes)?;
         // Validate only changed settings, so that a provider whose settings no longer work can be disabled.
         if definition.protocol != *old {
-            Checker::new(self, &name, &definition.protocol, None)?;
+            CredentialVerifier::new(self, &name, &definition.protocol, None)?;
         }
         let mut put = self
             .prepare_put(name, Some(&before), &definition, changes.client_secret.as_ref())

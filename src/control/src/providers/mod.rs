@@ -11,22 +11,22 @@
 //! Nodes keep no state for a sign-in in progress (see `ticket`), so any node can complete one.
 
 mod cache;
-mod checker;
 mod configured;
+mod credentials;
 mod definition;
 mod manage;
 mod network;
-mod proofs;
 mod sign_in;
 mod ticket;
+mod verifier;
 
 use peat_gateway_identity as identity;
 use peat_gateway_state::ids::ScopedId;
 
 pub(super) use cache::Cache;
 pub use configured::Configured;
+pub use credentials::{DeviceProviders, Proof, Vouched};
 pub use definition::{Changes, Definition, Described, Protocol, ProviderKind, UsedFor};
-pub use proofs::{DeviceProviders, Proof, Vouched};
 pub use sign_in::{Answer, Begun, Opened};
 pub use ticket::{Destination, TICKET_LIFE_S};
 

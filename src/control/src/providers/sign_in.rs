@@ -15,7 +15,7 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{SESSION_LIFE_MS, TimedHash};
 use rustls::pki_types::CertificateDer;
 
-use super::cache::Cached;
+use super::cache::CachedProvider;
 use super::ticket::Ticket;
 use super::{Described, Destination, Proof, ProviderKind, UsedFor, Vouched, no_provider, refused};
 use crate::access::Secret;
@@ -206,7 +206,7 @@ impl Service {
         self.checker(&provider).await?.metadata()
     }
 
-    async fn people_provider(&self, name: &str) -> Result<Arc<Cached>, Error> {
+    async fn people_provider(&self, name: &str) -> Result<Arc<CachedProvider>, Error> {
         self.providers
             .for_people(&self.read_newest(0).await?, name)?
             .ok_or_else(|| no_provider(name))

@@ -1,10 +1,10 @@
 //! Sink management. A sink's credentials are encrypted before they are proposed, and are never shown again.
 
+pub(super) mod encryption;
 mod filter;
 pub mod letters;
-pub(super) mod sealing;
 pub mod status;
-mod trial;
+mod test_delivery;
 
 use peat_gateway_api_types::invisible_chars::is_hidden;
 use peat_gateway_cdc::sinks::SinkType;
@@ -18,7 +18,7 @@ use peat_gateway_state::{Command, Outcome, query};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Page, Reply, Service, Snapshot, org_id, unexpected};
-use sealing::complete;
+use encryption::complete;
 
 /// The request to create a sink.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use peat_gateway_cdc::SinkState;
-use peat_gateway_cdc::logbook::FAILING_MS_MAX;
+use peat_gateway_cdc::attempt_log::FAILING_MS_MAX;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::record::{Attempt, Cursor, HaltCause, LetterState, Sink};
 use peat_gateway_state::{ReadError, Reader, query};

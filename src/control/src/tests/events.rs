@@ -78,16 +78,19 @@ async fn documents_are_built_from_their_changes_on_read() {
         .unwrap()
         .value;
     assert_eq!(listed.items[0].doc_id.as_str(), KEY);
-    let view =
-        service.document(&call(), "acme", "alpha", KEY, Reading::default()).await.unwrap().value;
+    let view = service
+        .document(&call(), "acme", "alpha", KEY, ReadOptions::default())
+        .await
+        .unwrap()
+        .value;
     assert_eq!(view.content.get(), r#"{"value":3}"#);
     assert_eq!((view.document_sequence, view.heads.len()), (3, 1));
     assert_eq!(
-        code_of(service.document(&call(), "acme", "alpha", "no", Reading::default()).await),
+        code_of(service.document(&call(), "acme", "alpha", "no", ReadOptions::default()).await),
         "not_found"
     );
     assert_eq!(
-        code_of(service.document(&call(), "acme", "beta", KEY, Reading::default()).await),
+        code_of(service.document(&call(), "acme", "beta", KEY, ReadOptions::default()).await),
         "not_found"
     );
 }

@@ -15,7 +15,7 @@ use peat_gateway_state::command::{Idempotency, QuotaChanges};
 use peat_gateway_state::ids::Hash32;
 
 use super::audit::search::Search;
-use super::documents::Reading;
+use super::documents::ReadOptions;
 use super::documents::listing::{Position, Selection};
 use super::memory::Memory;
 use super::*;
@@ -112,7 +112,7 @@ async fn every_operation_denies_anonymous_callers() {
                 )
                 .await,
         ),
-        code_of(service.document(&nobody, "acme", "alpha", "a:b", Reading::default()).await),
+        code_of(service.document(&nobody, "acme", "alpha", "a:b", ReadOptions::default()).await),
         code_of(service.sinks(&nobody, "acme", None, 1).await),
         code_of(service.sink_progress(&nobody, "acme", "x").await),
         code_of(service.journal(&nobody, "acme", 0, 1).await),

@@ -62,20 +62,20 @@ pub enum News {
 #[derive(Default)]
 pub(super) struct Hub {
     feed: Mutex<Weak<Mutex<Feed>>>,
-    flows: Recent<Flows>,
-    cluster: Recent<(ClusterStatus, Option<Restored>)>,
+    flows: CachedReading<Flows>,
+    cluster: CachedReading<(ClusterStatus, Option<Restored>)>,
 }
 
 /// A cached reading, shared by requests that arrive shortly after one another.
-struct Recent<T>(tokio::sync::Mutex<Option<(Instant, Arc<T>)>>);
+struct CachedReading<T>(tokio::sync::Mutex<Option<(Instant, Arc<T>)>>);
 
-impl<T> Default for Recent<T> {
+impl<T> Default for CachedReading<T> {
     fn default() -> Self {
         Self(tokio::sync::Mutex::new(None))
     }
 }
 
-impl<T> Recent<T> {
+impl<T> CachedReading<T> {
     async fn or_read(
         &self,
         read: impl Future<Output = Result<Arc<T>, Error>>,

@@ -10,7 +10,7 @@ use peat_gateway_state::{ReadError, Reader, Space};
 use super::changed::ChangedPath;
 
 /// A record that clients edit.
-trait Edited: PartialEq {
+trait EditableRecord: PartialEq {
     fn version(&self) -> (u64, Option<&LastChange>);
 
     /// Returns each field's name in the API, and whether the field differs.
@@ -51,7 +51,7 @@ pub(super) fn formation_of_token(
     Ok(record::<EnrollmentToken>(now, space, key)?.map(|token| token.app_id))
 }
 
-fn change<T: Edited>(old: Option<T>, new: Option<T>) -> Option<ChangedPath> {
+fn change<T: EditableRecord>(old: Option<T>, new: Option<T>) -> Option<ChangedPath> {
     // A client may have read an object that was created and deleted between the two views.
     let Some(new) = new else {
         return Some(ChangedPath { deleted: true, below: true, ..ChangedPath::default() });
@@ -71,7 +71,7 @@ fn change<T: Edited>(old: Option<T>, new: Option<T>) -> Option<ChangedPath> {
     })
 }
 
-impl Edited for Organization {
+impl EditableRecord for Organization {
     fn version(&self) -> (u64, Option<&LastChange>) {
         (self.revision, self.changed.as_ref())
     }
@@ -84,7 +84,7 @@ impl Edited for Organization {
     }
 }
 
-impl Edited for Formation {
+impl EditableRecord for Formation {
     fn version(&self) -> (u64, Option<&LastChange>) {
         (self.revision, self.changed.as_ref())
     }
@@ -100,7 +100,7 @@ impl Edited for Formation {
     }
 }
 
-impl Edited for Sink {
+impl EditableRecord for Sink {
     fn version(&self) -> (u64, Option<&LastChange>) {
         (self.revision, self.changed.as_ref())
     }

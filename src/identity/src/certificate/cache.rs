@@ -14,13 +14,13 @@ const UNDATED_VALIDITY_MS: u64 = 3_600_000;
 
 /// A source's response and its validity period.
 #[derive(Clone)]
-pub(super) struct Dated<T> {
+pub(super) struct DatedResponse<T> {
     pub(super) value: T,
     this_update_ms: u64,
     next_update_ms: u64,
 }
 
-impl<T> Dated<T> {
+impl<T> DatedResponse<T> {
     pub(super) fn new(value: T, this_update_ms: u64, next_update_ms: Option<u64>) -> Self {
         let next_update_ms = next_update_ms.unwrap_or(this_update_ms + UNDATED_VALIDITY_MS);
         Self { value, this_update_ms, next_update_ms }
@@ -37,9 +37,9 @@ impl<T> Dated<T> {
 }
 
 /// The cached state of one source.
-pub(super) struct Known<T> {
+pub(super) struct CachedResult<T> {
     /// The newest response ever received from the source.
-    pub(super) answer: Option<Dated<T>>,
+    pub(super) answer: Option<DatedResponse<T>>,
     /// Why the last request failed, if it did.
     pub(super) trouble: Option<String>,
 }
@@ -55,13 +55,13 @@ pub(super) struct Cache<T> {
 struct Slot<T> {
     asked_at_ms: u64,
     /// Callers that arrive while a request is in flight share its result.
-    request: Arc<OnceCell<Result<Dated<T>, String>>>,
-    earlier: Option<Dated<T>>,
+    request: Arc<OnceCell<Result<DatedResponse<T>, String>>>,
+    earlier: Option<DatedResponse<T>>,
 }
 
 impl<T: Clone> Slot<T> {
     /// An old response that is replayed over plain HTTP must not replace a newer one.
-    fn newest(&self) -> Option<Dated<T>> {
+    fn newest(&self) -> Option<DatedResponse<T>> {
         let last = self.request.get().and_then(|result| result.as_ref().ok());
         self.earlier.iter().chain(last).max_by_key(|answer| answer.this_update_ms).cloned()
     }
@@ -86,8 +86,8 @@ impl<T: Clone> Cache<T> {
         &self,
         key: String,
         now_ms: u64,
-        ask: impl Future<Output = Result<Dated<T>, String>>,
-    ) -> Known<T> {
+        ask: impl Future<Output = Result<DatedResponse<T>, String>>,
+    ) -> CachedResult<T> {
         let slot = self.slot(key, now_ms);
         let checked = async {
             let answer = ask.await?;
@@ -97,7 +97,7 @@ impl<T: Clone> Cache<T> {
             Ok(answer)
         };
         let trouble = slot.request.get_or_init(|| checked).await.as_ref().err().cloned();
-        Known { answer: slot.newest(), trouble }
+        CachedResult { answer: slot.newest(), trouble }
     }
 
     fn slot(&self, key: String, now_ms: u64) -> Slot<T> {

@@ -9,22 +9,22 @@ use x509_cert::der::oid::db::rfc5280::ID_KP_CLIENT_AUTH;
 use x509_cert::ext::pkix::KeyUsages;
 
 use super::Settings;
-use super::x509::{Parsed, algorithms, read_pem};
+use super::x509::{ParsedCertificate, algorithms, read_pem};
 
 /// Maximum number of certificates that a client may present. A longer chain is rejected.
 const SHOWN_MAX: usize = 8;
 const ANY_POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32.0");
 
-pub(super) struct Trust {
-    authorities: Vec<Parsed>,
+pub(super) struct TrustStore {
+    authorities: Vec<ParsedCertificate>,
     /// The CAs as trust anchors for path building, in the same order.
     anchors: Vec<TrustAnchor<'static>>,
-    intermediates: Vec<Parsed>,
+    intermediates: Vec<ParsedCertificate>,
     policies: Vec<ObjectIdentifier>,
     purposes: Vec<ObjectIdentifier>,
 }
 
-impl Trust {
+impl TrustStore {
     pub(super) fn new(settings: &Settings) -> Result<Self, String> {
         let authorities = certificates("authorities_pem", &settings.authorities_pem)?;
         if authorities.is_empty() {
@@ -49,7 +49,7 @@ impl Trust {
     }
 
     /// Returns all root and intermediate CAs in the settings.
-    pub(super) fn issuers(&self) -> Vec<Parsed> {
+    pub(super) fn issuers(&self) -> Vec<ParsedCertificate> {
         [self.authorities.as_slice(), &self.intermediates].concat()
     }
 
@@ -58,12 +58,12 @@ impl Trust {
         &self,
         shown: &[CertificateDer<'static>],
         now_ms: u64,
-    ) -> Result<Vec<Parsed>, String> {
+    ) -> Result<Vec<ParsedCertificate>, String> {
         let (holder, sent) = shown
             .split_first()
             .filter(|_| shown.len() <= SHOWN_MAX)
             .ok_or_else(|| format!("a chain must have 1 to {SHOWN_MAX} certificates"))?;
-        let mut path = vec![Parsed::new(holder)?];
+        let mut path = vec![ParsedCertificate::new(holder)?];
         let known = self.intermediates.iter().map(|intermediate| &intermediate.der);
         let candidates: Vec<_> = known.chain(sent).cloned().collect();
         let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
@@ -80,7 +80,7 @@ impl Trust {
             )
             .map_err(in_words)?;
         for intermediate in verified.intermediate_certificates() {
-            path.push(Parsed::new(&intermediate.der())?);
+            path.push(ParsedCertificate::new(&intermediate.der())?);
         }
         self.check_use(&path[0], &path[1..])?;
         let (_, authority) = (self.anchors.iter().zip(&self.authorities))
@@ -92,7 +92,11 @@ impl Trust {
         Ok(path)
     }
 
-    fn check_use(&self, holder: &Parsed, intermediates: &[Parsed]) -> Result<(), String> {
+    fn check_use(
+        &self,
+        holder: &ParsedCertificate,
+        intermediates: &[ParsedCertificate],
+    ) -> Result<(), String> {
         if !holder.permits(KeyUsages::DigitalSignature) {
             return Err(
                 "its key usage doesn't allow signatures: use the authentication certificate"
@@ -107,7 +111,7 @@ impl Trust {
             return Err(format!("it lacks the purpose (extended key usage) {missing}"));
         }
         let holds = |policy: &ObjectIdentifier| {
-            let passes_on = |issuer: &Parsed| {
+            let passes_on = |issuer: &ParsedCertificate| {
                 issuer.policies().iter().any(|own| own == policy || *own == ANY_POLICY)
             };
             holder.policies().contains(policy) && intermediates.iter().all(passes_on)
@@ -121,13 +125,13 @@ impl Trust {
     }
 }
 
-fn certificates(setting: &str, pem: &str) -> Result<Vec<Parsed>, String> {
+fn certificates(setting: &str, pem: &str) -> Result<Vec<ParsedCertificate>, String> {
     // Settings are stored in plaintext and returned to callers with read access.
     if pem.contains("PRIVATE KEY") {
         return Err(format!("{setting} contains a private key: provide only certificates"));
     }
     read_pem::<CertificateDer<'static>>(pem, "CERTIFICATE")
-        .and_then(|all| all.iter().map(|der| Parsed::new(der)).collect())
+        .and_then(|all| all.iter().map(|der| ParsedCertificate::new(der)).collect())
         .map_err(|why| format!("{setting} can't be parsed: {why}"))
 }
 

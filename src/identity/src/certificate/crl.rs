@@ -17,20 +17,23 @@ use x509_cert::ext::pkix::{
 };
 use x509_cert::time::Time;
 
-use super::cache::Dated;
-use super::x509::{Parsed, http_url, millis};
+use super::cache::DatedResponse;
+use super::x509::{ParsedCertificate, http_url, millis};
 
 /// A CRL with a verified signature.
-pub(super) struct List {
-    pub(super) issuer: Parsed,
+pub(super) struct Crl {
+    pub(super) issuer: ParsedCertificate,
     /// The subset of the issuer's certificates that the CRL covers.
     scope: Option<IssuingDistributionPoint>,
     serials: HashSet<Box<[u8]>>,
 }
 
-impl List {
+impl Crl {
     /// Parses a DER or PEM CRL and verifies that one of `issuers` signed it.
-    pub(super) fn read(bytes: &[u8], issuers: &[Parsed]) -> Result<Dated<Arc<Self>>, String> {
+    pub(super) fn read(
+        bytes: &[u8],
+        issuers: &[ParsedCertificate],
+    ) -> Result<DatedResponse<Arc<Self>>, String> {
         let from_pem = CertificateRevocationListDer::from_pem_slice(bytes);
         let der = from_pem.as_deref().unwrap_or(bytes);
         let list = CertificateList::from_der(der)
@@ -48,11 +51,15 @@ impl List {
         let serials = revoked.map(|entry| entry.serial_number.as_bytes().into()).collect();
         let time_ms = |time: Time| millis(time.to_unix_duration());
         let checked = Arc::new(Self { issuer: issuer.clone(), scope, serials });
-        Ok(Dated::new(checked, time_ms(list.this_update), list.next_update.map(time_ms)))
+        Ok(DatedResponse::new(checked, time_ms(list.this_update), list.next_update.map(time_ms)))
     }
 
     /// Whether the CRL revokes a certificate. Returns `None` if the CRL doesn't cover the certificate.
-    pub(super) fn revokes(&self, certificate: &Parsed, issuer: &Parsed) -> Option<bool> {
+    pub(super) fn revokes(
+        &self,
+        certificate: &ParsedCertificate,
+        issuer: &ParsedCertificate,
+    ) -> Option<bool> {
         if self.issuer.key() != issuer.key() || self.issuer.fields.subject != issuer.fields.subject
         {
             return None;
@@ -65,11 +72,11 @@ impl List {
 }
 
 /// Returns the URLs of a certificate's CRL distribution points.
-pub(super) fn urls_of(certificate: &Parsed) -> Vec<String> {
+pub(super) fn urls_of(certificate: &ParsedCertificate) -> Vec<String> {
     points_of(certificate).iter().filter_map(http_url).collect()
 }
 
-fn points_of(certificate: &Parsed) -> Vec<GeneralName> {
+fn points_of(certificate: &ParsedCertificate) -> Vec<GeneralName> {
     let points = certificate.extension::<CrlDistributionPoints>().into_iter().flat_map(|all| all.0);
     let names = points.flat_map(|point| match point.distribution_point {
         Some(DistributionPointName::FullName(names)) => names,
@@ -96,7 +103,7 @@ fn scope(extensions: &[Extension]) -> Result<Option<IssuingDistributionPoint>, S
 }
 
 /// Whether a CRL with this scope would list the certificate if it were revoked.
-fn covers(scope: &IssuingDistributionPoint, certificate: &Parsed) -> bool {
+fn covers(scope: &IssuingDistributionPoint, certificate: &ParsedCertificate) -> bool {
     let is_authority = certificate.extension::<BasicConstraints>().is_some_and(|basic| basic.ca);
     let is_other_kind =
         if is_authority { scope.only_contains_user_certs } else { scope.only_contains_ca_certs };

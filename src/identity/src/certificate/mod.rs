@@ -25,7 +25,7 @@ use rustls::pki_types::CertificateDer;
 pub use settings::{NameFrom, Revocation, Settings};
 use sha2::{Digest, Sha256};
 
-use self::chain::Trust;
+use self::chain::TrustStore;
 use self::revocation::Sources;
 use crate::{Error, Fetcher, Finding, Identity};
 
@@ -33,7 +33,7 @@ use crate::{Error, Fetcher, Finding, Identity};
 /// caches revocation responses.
 pub struct Checker {
     settings: Settings,
-    trust: Arc<Trust>,
+    trust: Arc<TrustStore>,
     sources: Sources,
 }
 
@@ -43,7 +43,7 @@ impl Checker {
     /// # Errors
     /// [`Error::Misconfigured`], which names the invalid setting.
     pub fn new(settings: &Settings, fetcher: Fetcher) -> Result<Self, Error> {
-        let trust = Trust::new(settings).map_err(Error::Misconfigured)?;
+        let trust = TrustStore::new(settings).map_err(Error::Misconfigured)?;
         let sources =
             Sources::new(settings, trust.issuers(), fetcher).map_err(Error::Misconfigured)?;
         Ok(Self { settings: settings.clone(), trust: trust.into(), sources })

@@ -7,7 +7,7 @@ use x509_cert::der::{Any, Tag, Tagged};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
-use super::x509::Parsed;
+use super::x509::ParsedCertificate;
 use super::{NameFrom, Settings};
 use crate::Claims;
 
@@ -16,7 +16,7 @@ const USER_PRINCIPAL_NAME: ObjectIdentifier =
 const EDIPI_DIGITS: usize = 10;
 
 /// Returns the fields as claims. A field that the certificate lacks is omitted, so that rules see it as missing.
-pub(super) fn claims(holder: &Parsed) -> Claims {
+pub(super) fn claims(holder: &ParsedCertificate) -> Claims {
     let (mut email, mut upn, mut dns, mut uri) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for name in holder.extension::<SubjectAltName>().into_iter().flat_map(|names| names.0) {
         match name {
@@ -52,7 +52,7 @@ pub(super) fn claims(holder: &Parsed) -> Claims {
 }
 
 /// Returns the organizational units, which are used as the holder's groups.
-pub(super) fn units(holder: &Parsed) -> Vec<String> {
+pub(super) fn units(holder: &ParsedCertificate) -> Vec<String> {
     subject_values(holder, OU)
 }
 
@@ -85,7 +85,7 @@ fn edipi(common_name: &str) -> Option<&str> {
     (last.len() == EDIPI_DIGITS && last.bytes().all(|byte| byte.is_ascii_digit())).then_some(last)
 }
 
-fn subject_values(holder: &Parsed, kind: ObjectIdentifier) -> Vec<String> {
+fn subject_values(holder: &ParsedCertificate, kind: ObjectIdentifier) -> Vec<String> {
     let parts = holder.fields.subject.0.iter().flat_map(|part| part.0.iter());
     parts.filter(|part| part.oid == kind).filter_map(|part| text(&part.value)).collect()
 }

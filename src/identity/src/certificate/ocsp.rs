@@ -15,16 +15,16 @@ use x509_ocsp::{
     TbsRequest,
 };
 
-use super::cache::Dated;
+use super::cache::DatedResponse;
 use super::fetch;
-use super::x509::{Parsed, http_url, millis};
+use super::x509::{ParsedCertificate, http_url, millis};
 use crate::Fetcher;
 
 /// Maximum number of signer certificates read from a response. Further ones are ignored.
 const SIGNERS_MAX: usize = 4;
 
 /// Returns the OCSP responder URL in a certificate.
-pub(super) fn responder_of(certificate: &Parsed) -> Option<String> {
+pub(super) fn responder_of(certificate: &ParsedCertificate) -> Option<String> {
     let access = certificate.extension::<AuthorityInfoAccessSyntax>()?.0;
     access
         .iter()
@@ -36,10 +36,10 @@ pub(super) fn responder_of(certificate: &Parsed) -> Option<String> {
 pub(super) async fn status(
     fetcher: &Fetcher,
     url: &str,
-    certificate: &Parsed,
-    issuer: &Parsed,
+    certificate: &ParsedCertificate,
+    issuer: &ParsedCertificate,
     now_ms: u64,
-) -> Result<Dated<CertStatus>, String> {
+) -> Result<DatedResponse<CertStatus>, String> {
     let (id, response) = ask(fetcher, url, certificate, issuer).await?;
     let Some(bytes) = response.response_bytes else {
         return Err(format!("the responder returned {:?}", response.response_status));
@@ -47,8 +47,9 @@ pub(super) async fn status(
     let signed = bytes.response.as_bytes();
     let answer = BasicOcspResponse::from_der(signed).map_err(not_ocsp)?;
     let enclosed = answer.certs.iter().flatten().take(SIGNERS_MAX);
-    let mut delegates =
-        enclosed.filter_map(|signer| Parsed::new(&signer.to_der().ok()?).ok()).filter(|signer| {
+    let mut delegates = enclosed
+        .filter_map(|signer| ParsedCertificate::new(&signer.to_der().ok()?).ok())
+        .filter(|signer| {
             signer.purposes().contains(&ID_KP_OCSP_SIGNING)
                 && signer.validity_ms().contains(&now_ms)
                 && issuer.has_signed(&signer.der)
@@ -63,15 +64,19 @@ pub(super) async fn status(
     let single = answer.tbs_response_data.responses.iter().find(|single| is_asked(&single.cert_id));
     let single = single.ok_or("the response is for another certificate")?;
     let time_ms = |time: OcspGeneralizedTime| millis(time.0.to_unix_duration());
-    Ok(Dated::new(single.cert_status, time_ms(single.this_update), single.next_update.map(time_ms)))
+    Ok(DatedResponse::new(
+        single.cert_status,
+        time_ms(single.this_update),
+        single.next_update.map(time_ms),
+    ))
 }
 
 /// Sends an OCSP request. Returns the certificate ID used in the request, and the unverified response.
 pub(super) async fn ask(
     fetcher: &Fetcher,
     url: &str,
-    certificate: &Parsed,
-    issuer: &Parsed,
+    certificate: &ParsedCertificate,
+    issuer: &ParsedCertificate,
 ) -> Result<(CertId, OcspResponse), String> {
     let (id, question) = question(certificate, issuer)
         .map_err(|error| format!("failed to encode the OCSP request: {error}"))?;
@@ -79,7 +84,10 @@ pub(super) async fn ask(
     Ok((id, OcspResponse::from_der(&body).map_err(not_ocsp)?))
 }
 
-fn question(certificate: &Parsed, issuer: &Parsed) -> der::Result<(CertId, Vec<u8>)> {
+fn question(
+    certificate: &ParsedCertificate,
+    issuer: &ParsedCertificate,
+) -> der::Result<(CertId, Vec<u8>)> {
     // SHA-1 is used only to identify the issuer, and is the only hash that every responder supports.
     let hash = |bytes: &[u8]| OctetString::new(digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref());
     let id = CertId {

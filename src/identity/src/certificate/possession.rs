@@ -10,7 +10,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, SignatureScheme};
 
 use super::refused;
-use super::x509::{Parsed, algorithms};
+use super::x509::{ParsedCertificate, algorithms};
 use crate::Error;
 
 /// Checks that the certificate's key signed `statement`: RSA (PKCS #1 or PSS) or ECDSA (DER) with SHA-2, or Ed25519.
@@ -22,7 +22,11 @@ pub fn check_possession(
     statement: &str,
     signature: &[u8],
 ) -> Result<(), Error> {
-    if Parsed::new(certificate).map_err(refused)?.verifies(None, statement.as_bytes(), signature) {
+    if ParsedCertificate::new(certificate).map_err(refused)?.verifies(
+        None,
+        statement.as_bytes(),
+        signature,
+    ) {
         return Ok(());
     }
     Err(refused(format!("its key didn't sign the text '{statement}' (no trailing newline)")))

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use rustls::pki_types::CertificateRevocationListDer;
 use x509_ocsp::CertStatus;
 
-use super::cache::{Cache, Dated, Known};
-use super::crl::{self, List};
-use super::x509::{Parsed, read_pem};
+use super::cache::{Cache, CachedResult, DatedResponse};
+use super::crl::{self, Crl};
+use super::x509::{ParsedCertificate, read_pem};
 use super::{Revocation, Settings, fetch, ocsp, refused};
 use crate::{Error, Fetcher, Finding};
 
@@ -32,17 +32,17 @@ pub(super) struct Sources {
     grace_ms: u64,
     ocsp_url: Option<String>,
     list_urls: Vec<String>,
-    stored_lists: Vec<Dated<Arc<List>>>,
-    issuers: Vec<Parsed>,
+    stored_lists: Vec<DatedResponse<Arc<Crl>>>,
+    issuers: Vec<ParsedCertificate>,
     fetcher: Fetcher,
     answers: Cache<CertStatus>,
-    lists: Cache<Arc<List>>,
+    lists: Cache<Arc<Crl>>,
 }
 
 /// The results collected so far for one certificate.
 struct Search<'a> {
-    certificate: &'a Parsed,
-    issuer: &'a Parsed,
+    certificate: &'a ParsedCertificate,
+    issuer: &'a ParsedCertificate,
     now_ms: u64,
     grace_ms: u64,
     /// Whether a response that is still valid reports the certificate as good.
@@ -55,7 +55,7 @@ impl Search<'_> {
     fn hear<T>(
         &mut self,
         source: &str,
-        known: Known<T>,
+        known: CachedResult<T>,
         revokes: impl Fn(&T) -> Option<bool>,
     ) -> Result<bool, Error> {
         let mut why = "it doesn't cover this certificate";
@@ -79,7 +79,7 @@ impl Search<'_> {
 impl Sources {
     pub(super) fn new(
         settings: &Settings,
-        issuers: Vec<Parsed>,
+        issuers: Vec<ParsedCertificate>,
         fetcher: Fetcher,
     ) -> Result<Self, String> {
         if settings.crl_urls.len() > LIST_URLS_MAX {
@@ -96,7 +96,7 @@ impl Sources {
         }
         let stored_lists =
             read_pem::<CertificateRevocationListDer<'static>>(&settings.crls_pem, "X509 CRL")
-                .and_then(|lists| lists.iter().map(|list| List::read(list, &issuers)).collect())
+                .and_then(|lists| lists.iter().map(|list| Crl::read(list, &issuers)).collect())
                 .map_err(|why| format!("crls_pem is invalid: {why}"))?;
         Ok(Self {
             mode: settings.revocation,
@@ -113,7 +113,11 @@ impl Sources {
 
     /// Checks each certificate below the trusted CA, from the top down, so that URLs chosen by a revoked issuer
     /// are never fetched.
-    pub(super) async fn check_path(&self, path: &[Parsed], now_ms: u64) -> Result<(), Error> {
+    pub(super) async fn check_path(
+        &self,
+        path: &[ParsedCertificate],
+        now_ms: u64,
+    ) -> Result<(), Error> {
         if self.mode == Revocation::Off {
             return Ok(());
         }
@@ -148,14 +152,14 @@ impl Sources {
         &self,
         search: &mut Search<'_>,
         responder: Option<String>,
-        chain: &[Parsed],
+        chain: &[ParsedCertificate],
     ) -> Result<(), Error> {
         let Search { certificate, issuer, now_ms, .. } = *search;
-        let revokes = |list: &Arc<List>| list.revokes(certificate, issuer);
+        let revokes = |list: &Arc<Crl>| list.revokes(certificate, issuer);
         for list in &self.stored_lists {
             search.hear(
                 "crls_pem",
-                Known { answer: Some(list.clone()), trouble: None },
+                CachedResult { answer: Some(list.clone()), trouble: None },
                 revokes,
             )?;
         }
@@ -163,7 +167,7 @@ impl Sources {
             let key = format!("{} {}", hex::encode(issuer.key()), certificate.fields.serial_number);
             let ask = ocsp::status(&self.fetcher, &url, certificate, issuer, now_ms);
             let known = self.answers.get(key, now_ms, ask).await;
-            if matches!(known.answer, Some(Dated { value: CertStatus::Unknown(_), .. })) {
+            if matches!(known.answer, Some(DatedResponse { value: CertStatus::Unknown(_), .. })) {
                 return Err(refused(format!(
                     "the OCSP responder {url} doesn't know {}",
                     certificate.fields.subject
@@ -200,10 +204,14 @@ impl Sources {
     }
 
     /// Fetches a CRL signed by a CA in the settings or in the verified `chain`.
-    async fn fetch_list(&self, url: &str, chain: &[Parsed]) -> Result<Dated<Arc<List>>, String> {
+    async fn fetch_list(
+        &self,
+        url: &str,
+        chain: &[ParsedCertificate],
+    ) -> Result<DatedResponse<Arc<Crl>>, String> {
         let bytes = fetch::list(&self.fetcher, url).await?;
         let issuers = [chain, &self.issuers].concat();
-        let read = tokio::task::spawn_blocking(move || List::read(&bytes, &issuers));
+        let read = tokio::task::spawn_blocking(move || Crl::read(&bytes, &issuers));
         read.await.map_err(|error| error.to_string())?
     }
 
@@ -214,7 +222,7 @@ impl Sources {
                 "revocation checking is off: a lost card works until it expires",
             )];
         }
-        let judge = |source: &str, list: &Dated<Arc<List>>| {
+        let judge = |source: &str, list: &DatedResponse<Arc<Crl>>| {
             let name =
                 format!("the revocation list of {} in {source}", list.value.issuer.fields.subject);
             if list.counts_at(now_ms, 0) {

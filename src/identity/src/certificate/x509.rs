@@ -15,12 +15,12 @@ use x509_cert::{Certificate, TbsCertificate};
 
 /// A certificate's original DER encoding and its parsed fields.
 #[derive(Clone)]
-pub(super) struct Parsed {
+pub(super) struct ParsedCertificate {
     pub(super) der: CertificateDer<'static>,
     pub(super) fields: TbsCertificate,
 }
 
-impl Parsed {
+impl ParsedCertificate {
     pub(super) fn new(der: &[u8]) -> Result<Self, String> {
         let certificate =
             Certificate::from_der(der).map_err(|error| format!("it isn't X.509: {error}"))?;

@@ -7,8 +7,8 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::claims::Checked;
-use super::discovery::{Discovery, Published, endpoint};
+use super::claims::VerifiedClaims;
+use super::discovery::{Discovery, DiscoveryData, endpoint};
 use super::keys::Algorithm;
 use super::token::text;
 use super::{Logout, Settings, Token};
@@ -75,13 +75,13 @@ impl Checker {
             None => Sha256::digest(token.trim_end_matches('=')),
         };
         let audiences = self.settings.accepted_audiences();
-        Checked::new(claims, proof_hash.into(), &self.settings, audiences, now_ms)?
+        VerifiedClaims::new(claims, proof_hash.into(), &self.settings, audiences, now_ms)?
             .into_identity(&self.settings)
     }
 
     /// Verifies a logout token that the provider has posted.
     pub async fn verify_logout(&self, token: &str, now_ms: u64) -> Result<Logout, Error> {
-        let Checked { claims, proof_hash, valid_until_ms } =
+        let VerifiedClaims { claims, proof_hash, valid_until_ms } =
             self.checked_for_client(token, now_ms).await?;
         let [subject, session] = ["sub", "sid"].map(|name| text(&claims, name).map(str::to_owned));
         let is_logout = claims.get("events").is_some_and(|events| events[LOGOUT_EVENT].is_object());
@@ -97,7 +97,7 @@ impl Checker {
         &self,
         token: &str,
         now_ms: u64,
-    ) -> Result<Checked, Error> {
+    ) -> Result<VerifiedClaims, Error> {
         let token = Token::read(token).ok_or_else(|| {
             Error::Refused("the provider's token is missing or is not a signed JWT".to_owned())
         })?;
@@ -116,7 +116,7 @@ impl Checker {
         token: Token,
         audiences: &[String],
         now_ms: u64,
-    ) -> Result<Checked, Error> {
+    ) -> Result<VerifiedClaims, Error> {
         let algorithm = Algorithm::of(&token)?;
         let (token, asked) = (Arc::new(token), Instant::now());
         let cached = self.discovery.current().await?;
@@ -130,12 +130,18 @@ impl Checker {
         }
         let Token { claims, signed, .. } = Arc::unwrap_or_clone(token);
         // ECDSA signatures are malleable, so the signature is excluded from the hash.
-        Checked::new(claims, Sha256::digest(signed).into(), &self.settings, audiences, now_ms)
+        VerifiedClaims::new(
+            claims,
+            Sha256::digest(signed).into(),
+            &self.settings,
+            audiences,
+            now_ms,
+        )
     }
 }
 
 /// Verifies a signature on the blocking pool, off the threads that serve requests.
-async fn is_signed(token: Arc<Token>, algorithm: Algorithm, published: Arc<Published>) -> bool {
+async fn is_signed(token: Arc<Token>, algorithm: Algorithm, published: Arc<DiscoveryData>) -> bool {
     let turn = SIGNATURE_CHECKS.acquire().await;
     let check = tokio::task::spawn_blocking(move || {
         let _turn = turn;

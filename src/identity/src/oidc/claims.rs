@@ -13,13 +13,13 @@ const QUOTED_CHARACTERS_MAX: usize = 200;
 const SUBJECT_PREFIX: &str = "sub:";
 
 /// Claims that are verified to come from the provider, to be intended for this gateway, and to be current.
-pub(super) struct Checked {
+pub(super) struct VerifiedClaims {
     pub(super) claims: Claims,
     pub(super) proof_hash: [u8; 32],
     pub(super) valid_until_ms: u64,
 }
 
-impl Checked {
+impl VerifiedClaims {
     /// Validates the issuer, audience and timestamps.
     pub(super) fn new(
         claims: Claims,

@@ -1,13 +1,13 @@
 //! Diagnostic checks that report whether a provider is usable.
 
 use super::Checker;
-use super::discovery::{Metadata, Published};
+use super::discovery::{DiscoveryData, Metadata};
 use crate::{Error, Finding};
 
 impl Checker {
     /// Runs every check that needs no sign-in, bypassing the cache.
     pub async fn check(&self, redirect_uri: &str) -> Vec<Finding> {
-        let Published { metadata, keys } = match self.discovery.fetch().await {
+        let DiscoveryData { metadata, keys } = match self.discovery.fetch().await {
             Ok(published) => published,
             Err(error) => return vec![Finding::bad(error.to_string())],
         };

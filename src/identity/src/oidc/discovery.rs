@@ -37,7 +37,7 @@ pub(super) struct Metadata {
 }
 
 /// A cached copy of the provider's published metadata and keys.
-pub(super) struct Published {
+pub(super) struct DiscoveryData {
     pub(super) metadata: Metadata,
     pub(super) keys: Vec<Key>,
 }
@@ -47,7 +47,7 @@ pub(super) struct Discovery {
     settings: Settings,
     fetcher: Fetcher,
     /// The last good copy, and when to refresh it.
-    good: Mutex<Option<(Arc<Published>, Instant)>>,
+    good: Mutex<Option<(Arc<DiscoveryData>, Instant)>>,
     /// Locked for the duration of a fetch, so that all waiting requests share that fetch.
     last: Arc<tokio::sync::Mutex<Option<Fetch>>>,
 }
@@ -55,7 +55,7 @@ pub(super) struct Discovery {
 struct Fetch {
     began: Instant,
     ended: Instant,
-    result: Result<Arc<Published>, Error>,
+    result: Result<Arc<DiscoveryData>, Error>,
 }
 
 impl Discovery {
@@ -64,7 +64,7 @@ impl Discovery {
     }
 
     /// Returns the cached copy. Fails only if no fetch from the provider has ever succeeded.
-    pub(super) async fn current(self: &Arc<Self>) -> Result<Arc<Published>, Error> {
+    pub(super) async fn current(self: &Arc<Self>) -> Result<Arc<DiscoveryData>, Error> {
         let now = Instant::now();
         let good = self.good().clone();
         match good {
@@ -82,8 +82,8 @@ impl Discovery {
     pub(super) async fn fetched_since(
         self: &Arc<Self>,
         asked: Instant,
-        known: Option<&Arc<Published>>,
-    ) -> Result<Arc<Published>, Error> {
+        known: Option<&Arc<DiscoveryData>>,
+    ) -> Result<Arc<DiscoveryData>, Error> {
         let mut last = self.last.clone().lock_owned().await;
         if let Some(fetch) = &*last {
             let answers = match &fetch.result {
@@ -118,7 +118,7 @@ impl Discovery {
     }
 
     /// Fetches from the provider, bypassing the cache.
-    pub(super) async fn fetch(&self) -> Result<Published, Error> {
+    pub(super) async fn fetch(&self) -> Result<DiscoveryData, Error> {
         let issuer = self.settings.issuer_url.trim_end_matches('/');
         let url = format!("{issuer}/.well-known/openid-configuration");
         let metadata: Metadata = self.document(&url, "a discovery document").await?;
@@ -130,7 +130,7 @@ impl Discovery {
         }
         let url = endpoint(Some(&metadata.jwks_uri), "keys")?;
         let keys = Key::read_set(&self.document(url, "a key set").await?);
-        Ok(Published { metadata, keys })
+        Ok(DiscoveryData { metadata, keys })
     }
 
     async fn document<T: DeserializeOwned>(&self, url: &str, what: &str) -> Result<T, Error> {
@@ -144,7 +144,7 @@ impl Discovery {
         })
     }
 
-    fn good(&self) -> MutexGuard<'_, Option<(Arc<Published>, Instant)>> {
+    fn good(&self) -> MutexGuard<'_, Option<(Arc<DiscoveryData>, Instant)>> {
         self.good.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

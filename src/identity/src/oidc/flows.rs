@@ -18,13 +18,13 @@ use crate::{Claims, DeviceCode, Error, Identity, Polled};
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 
 /// An error response from the provider (RFC 6749 §5.2).
-pub(super) struct Denial {
+pub(super) struct ErrorResponse {
     code: String,
     description: String,
 }
 
-impl From<Denial> for Error {
-    fn from(Denial { code, description }: Denial) -> Self {
+impl From<ErrorResponse> for Error {
+    fn from(ErrorResponse { code, description }: ErrorResponse) -> Self {
         let said = quoted(format!("{code}: {description}").trim_end_matches([':', ' ']));
         match code.as_str() {
             "invalid_client" | "unauthorized_client" => Self::Misconfigured(format!(
@@ -164,7 +164,7 @@ impl Checker {
         metadata: &Metadata,
         url: &str,
         form: &[(&str, &str)],
-    ) -> Result<Result<Claims, Denial>, Error> {
+    ) -> Result<Result<Claims, ErrorResponse>, Error> {
         let (status, answer) = self.ask(url, self.authenticated(metadata, url, form)).await?;
         let Some(answer) = answer else {
             return Err(Error::Misconfigured(format!("{url} returned {status} without JSON")));
@@ -179,7 +179,7 @@ impl Checker {
                 .as_ref()
                 .map_or_else(|| said.to_owned(), |secret| said.replace(secret.as_str(), "…"))
         });
-        Ok(Err(Denial { code, description }))
+        Ok(Err(ErrorResponse { code, description }))
     }
 
     /// Sends the client secret with HTTP Basic, unless the provider lists only other methods (RFC 6749 §2.3.1).

@@ -4,12 +4,12 @@
 //! and only a true condition matches. A credential therefore can't satisfy a condition by omitting a claim.
 
 mod evaluate;
-mod written;
+mod json;
 
 use std::fmt;
 
 pub use evaluate::Truth;
-pub use written::Written;
+pub use json::Written;
 
 /// A validated condition. It is built from [`Written`], and displays as human-readable text.
 #[derive(Clone, Debug, PartialEq)]

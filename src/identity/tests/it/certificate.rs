@@ -4,10 +4,10 @@ use peat_gateway_identity::certificate::{Checker, check_possession, read_chain};
 use peat_gateway_identity::{Error, Fetcher, Identity};
 use serde_json::{Value, json};
 
-use crate::support::authority::{Authority, BY_ROOT, POLICY, SMART_CARD_LOGON};
+use crate::support::ca::{BY_ROOT, POLICY, SMART_CARD_LOGON, TestCa};
 use crate::support::{DAY_MS, MINUTE_MS, assert_says, now_ms};
 
-fn checker(authority: &Authority, mut settings: Value) -> Result<Checker, Error> {
+fn checker(authority: &TestCa, mut settings: Value) -> Result<Checker, Error> {
     if settings["authorities_pem"].is_null() {
         settings["authorities_pem"] = authority.files.read("root.crt").into();
     }
@@ -25,13 +25,13 @@ async fn verify(checker: &Checker, pem: &str, later_ms: u64) -> Result<Identity,
 }
 
 /// Verifies with an empty cache.
-async fn once(authority: &Authority, settings: Value, pem: &str) -> Result<Identity, Error> {
+async fn once(authority: &TestCa, settings: Value, pem: &str) -> Result<Identity, Error> {
     verify(&checker(authority, settings)?, pem, 0).await
 }
 
 #[tokio::test]
 async fn a_card_identifies_its_holder_and_only_its_key_proves_possession() {
-    let Some(authority) = Authority::start().await else { return };
+    let Some(authority) = TestCa::start().await else { return };
     let card = authority.issue_card("ann");
     let pasted = format!("\u{feff}{}", card.replace('\n', " \r\n  "));
     for (settings, name) in [
@@ -53,8 +53,7 @@ async fn a_card_identifies_its_holder_and_only_its_key_proves_possession() {
 
 #[tokio::test]
 async fn chain_time_purpose_and_policy_must_all_be_valid() {
-    let (Some(authority), Some(namesake)) = (Authority::start().await, Authority::start().await)
-    else {
+    let (Some(authority), Some(namesake)) = (TestCa::start().await, TestCa::start().await) else {
         return;
     };
     let settings =
@@ -108,7 +107,7 @@ async fn chain_time_purpose_and_policy_must_all_be_valid() {
 
 #[tokio::test]
 async fn a_disconnected_site_uses_cached_responses_until_the_grace_period_expires() {
-    let Some(authority) = Authority::start().await else { return };
+    let Some(authority) = TestCa::start().await else { return };
     let [ann, bob, new] = ["ann", "bob", "new"].map(|name| authority.issue_card(name));
     let site = checker(&authority, json!({"offline_grace_ms": 2 * DAY_MS})).unwrap();
     tokio::try_join!(verify(&site, &ann, 0), verify(&site, &ann, 0), verify(&site, &bob, 0))
@@ -134,7 +133,7 @@ async fn a_disconnected_site_uses_cached_responses_until_the_grace_period_expire
 
 #[tokio::test]
 async fn an_ocsp_response_is_accepted_only_from_an_authorized_responder_and_for_its_certificate() {
-    let Some(authority) = Authority::start().await else { return };
+    let Some(authority) = TestCa::start().await else { return };
     let ann = authority.issue_card("ann");
     authority.issue("responder", "root", "extendedKeyUsage=OCSPSigning");
     authority.issue("pretender", "ann", "extendedKeyUsage=OCSPSigning");
@@ -158,8 +157,7 @@ async fn an_ocsp_response_is_accepted_only_from_an_authorized_responder_and_for_
 
 #[tokio::test]
 async fn crls_apply_to_their_issuer_scope_and_time_and_errors_are_reported() {
-    let (Some(authority), Some(namesake)) = (Authority::start().await, Authority::start().await)
-    else {
+    let (Some(authority), Some(namesake)) = (TestCa::start().await, TestCa::start().await) else {
         return;
     };
     let without_responder = |name| {

@@ -40,20 +40,20 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Admits every device that knows the token.
 #[derive(Debug)]
-struct Desk {
+struct TokenEnroller {
     genesis: Genesis,
     asked: AtomicUsize,
     refused: Mutex<Vec<EnrollmentError>>,
 }
 
-impl Desk {
+impl TokenEnroller {
     fn open() -> Arc<Self> {
         let (asked, refused) = (AtomicUsize::new(0), Mutex::default());
         Arc::new(Self { genesis: genesis(), asked, refused })
     }
 }
 
-impl Enroll for Desk {
+impl Enroll for TokenEnroller {
     fn enroll(
         &self,
         request: EnrollmentRequest,
@@ -106,14 +106,14 @@ impl Enroll for Recorded {
 }
 
 /// An enrollment server that counts its links to members.
-struct Office {
+struct EnrollmentServer {
     address: PeerAddress,
     endpoint: MeshEndpoint,
     links: Arc<AtomicUsize>,
     serving: JoinHandle<()>,
 }
 
-impl Drop for Office {
+impl Drop for EnrollmentServer {
     fn drop(&mut self) {
         self.serving.abort();
     }
@@ -136,7 +136,7 @@ async fn endpoint(name: &str) -> MeshEndpoint {
     MeshEndpoint::bind(secret, loopback()).await.unwrap()
 }
 
-async fn office(desk: Arc<dyn Enroll>) -> Office {
+async fn office(desk: Arc<dyn Enroll>) -> EnrollmentServer {
     let endpoint = endpoint("office").await;
     let address = PeerAddress { id: endpoint.id(), sockets: endpoint.local_addrs() };
     let links = Arc::new(AtomicUsize::new(0));
@@ -149,7 +149,7 @@ async fn office(desk: Arc<dyn Enroll>) -> Office {
             counted.store(open.len(), Ordering::Relaxed);
         }
     });
-    Office { address, endpoint, links, serving }
+    EnrollmentServer { address, endpoint, links, serving }
 }
 
 fn request(token: &str) -> EnrollmentRequest {
@@ -178,7 +178,7 @@ async fn raw_endpoint() -> Endpoint {
 }
 
 /// A device of another implementation.
-async fn raw_device(office: &Office) -> (Connection, SendStream, RecvStream, Endpoint) {
+async fn raw_device(office: &EnrollmentServer) -> (Connection, SendStream, RecvStream, Endpoint) {
     let endpoint = raw_endpoint().await;
     let sockets = office.address.sockets.iter().copied().map(TransportAddr::Ip);
     let address = EndpointAddr::from_parts(office.address.id, sockets);
@@ -207,7 +207,7 @@ fn reason(response: EnrollmentResponse) -> String {
 
 #[tokio::test]
 async fn device_without_the_secret_enrolls_and_joins_with_the_returned_credentials() {
-    let office = office(Desk::open()).await;
+    let office = office(TokenEnroller::open()).await;
     let stranger = MeshEndpoint::bind(SecretKey::from_bytes(&[1; 32]), loopback()).await.unwrap();
     let denied = stranger.enroll(&office.address, &request("hello")).await.unwrap();
     assert_eq!(denied.timestamp_ms, NOW_MS);
@@ -232,7 +232,7 @@ async fn device_without_the_secret_enrolls_and_joins_with_the_returned_credentia
 
 #[tokio::test]
 async fn device_that_requires_certificates_syncs_only_with_the_certified_key() {
-    let office = office(Desk::open()).await;
+    let office = office(TokenEnroller::open()).await;
     let response = endpoint("any").await.enroll(&office.address, &request("let me in")).await;
     let Decision::Approved { certificate, formation_secret } = response.unwrap().decision else {
         panic!("not admitted")
@@ -298,7 +298,7 @@ async fn wire_format_matches_released_versions() {
 
 #[tokio::test]
 async fn device_that_reads_late_still_gets_its_response_and_may_close_immediately() {
-    let office = office(Desk::open()).await;
+    let office = office(TokenEnroller::open()).await;
     let (connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
     send.write_all(&framed(&request("let me in").encode())).await.unwrap();
     send.finish().unwrap();
@@ -312,7 +312,7 @@ async fn device_that_reads_late_still_gets_its_response_and_may_close_immediatel
 
 #[tokio::test]
 async fn stalled_devices_time_out_without_delaying_others() {
-    let office = office(Desk::open()).await;
+    let office = office(TokenEnroller::open()).await;
     let (silent, ..) = &raw_device(&office).await;
     let (deaf, mut send, _receive, _endpoint) = raw_device(&office).await;
     send.write_all(&framed(&request("let me in").encode())).await.unwrap();
@@ -327,7 +327,7 @@ async fn stalled_devices_time_out_without_delaying_others() {
 
 #[tokio::test]
 async fn invalid_request_is_denied_with_a_reason_and_reported_but_not_decided() {
-    let desk = Desk::open();
+    let desk = TokenEnroller::open();
     let office = office(Arc::clone(&desk) as _).await;
     let mut forged = request("let me in").encode();
     forged[40] ^= 1;
@@ -352,7 +352,7 @@ async fn invalid_request_is_denied_with_a_reason_and_reported_but_not_decided() 
 
 #[tokio::test]
 async fn unauthenticated_peer_has_a_small_receive_window() {
-    let office = office(Desk::open()).await;
+    let office = office(TokenEnroller::open()).await;
     let (connection, ..) = &raw_device(&office).await;
     let (mut unread, _receive) = connection.open_bi().await.unwrap();
     let much = vec![0; STRANGER_WINDOW_BYTES as usize * 2];

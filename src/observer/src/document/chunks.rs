@@ -4,8 +4,8 @@
 //! may include whole documents. A chunk consists of 4 magic bytes, 4 checksum bytes, 1 type byte, the body's
 //! length in LEB128, and the body. (Automerge binary format, “Chunk header”)
 
-mod allowance;
 mod body;
+mod budget;
 mod columns;
 pub(crate) mod patches;
 #[cfg(test)]
@@ -18,7 +18,7 @@ use automerge::sync::Message;
 use automerge::{Automerge, Change, ChangeHash};
 use thiserror::Error;
 
-use allowance::Allowance;
+use budget::DecodeBudget;
 
 const MAGIC: [u8; 4] = [0x85, 0x6f, 0x4a, 0x83];
 
@@ -71,7 +71,7 @@ struct Chunk<'a> {
 
 /// Returns the changes that a sync message carries.
 pub(crate) fn changes_of(message: &Message) -> Result<Vec<Change>, ChunkError> {
-    let mut allowance = Allowance::default();
+    let mut allowance = DecodeBudget::default();
     let mut found = Vec::new();
     for blob in message.changes.iter() {
         found.extend(changes(blob, &mut allowance)?);
@@ -80,7 +80,7 @@ pub(crate) fn changes_of(message: &Message) -> Result<Vec<Change>, ChunkError> {
 }
 
 /// Returns the changes in `blob` in order of appearance. A document chunk's changes are in causal order.
-fn changes(blob: &[u8], allowance: &mut Allowance) -> Result<Vec<Change>, ChunkError> {
+fn changes(blob: &[u8], allowance: &mut DecodeBudget) -> Result<Vec<Change>, ChunkError> {
     let mut found = Vec::new();
     let mut rest = blob;
     while !rest.is_empty() {
@@ -128,7 +128,7 @@ pub(crate) fn stored_changes(mut stored: &[u8]) -> Result<Vec<Change>, ChunkErro
 
 /// Loads a saved document.
 pub(crate) fn document(saved: &[u8]) -> Result<Automerge, ChunkError> {
-    let mut allowance = Allowance::default();
+    let mut allowance = DecodeBudget::default();
     let mut rest = saved;
     while !rest.is_empty() {
         measured(&mut rest, &mut allowance)?;
@@ -148,7 +148,7 @@ pub(crate) fn guarded<T, E: Display>(read: impl FnOnce() -> Result<T, E>) -> Res
 /// inflated body.
 fn measured<'a>(
     rest: &mut &'a [u8],
-    allowance: &mut Allowance,
+    allowance: &mut DecodeBudget,
 ) -> Result<(Chunk<'a>, Option<Vec<u8>>), ChunkError> {
     let chunk;
     (chunk, *rest) = split(rest)?;

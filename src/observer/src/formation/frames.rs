@@ -6,11 +6,11 @@ use std::time::Instant;
 use peat_gateway_mesh::frame::FrameKind;
 use peat_gateway_state::space::ReadError;
 
+use crate::document_message::{DocumentMessage, sightings};
 use crate::journal::Journal;
 use crate::link::connection::Arrival;
 use crate::metrics::Metrics;
 use crate::observation::Observation;
-use crate::sighting::{Sighting, sightings};
 
 /// Drops snapshots that are superseded by a later snapshot of the same document on the same link.
 pub(super) fn keep_newest_states(frames: &mut VecDeque<Arrival>) {
@@ -50,7 +50,7 @@ pub(crate) fn observe<J: Journal>(
             }
             Arrival::Begun { link, said, share } => (link, said, share),
             Arrival::Malformed { link, reason } => {
-                observation.take(link, Sighting::Malformed(reason), now)?;
+                observation.take(link, DocumentMessage::Malformed(reason), now)?;
                 continue;
             }
             Arrival::Connected { .. } | Arrival::Closed { .. } => continue,

@@ -11,13 +11,13 @@ use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::space::ReadError;
 use tokio::sync::{Notify, watch};
 
-use crate::answer::{Answer, LinkId};
 use crate::journal::Journal;
-use crate::link::connection::{GivenUp, Ours};
+use crate::link::connection::{CloseReason, LinkHandle};
+use crate::link::monitor::{LinkAction, LinkActivity, LinkMonitor, PushCheck};
 use crate::link::peers::ConnectedPeer;
-use crate::link::vigil::{Care, PushCheck, Signs, Vigil};
 use crate::observation::Observation;
 use crate::observer::Observer;
+use crate::reply::{LinkId, SyncReply};
 
 /// How often a formation's lag behind its devices is logged and written to the state.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -28,20 +28,20 @@ const BEHIND_NOTED: u64 = 100;
 const CATCHING_UP_MIN: u64 = 100;
 
 /// The open links, as other tasks see them.
-pub(super) type Roster = HashMap<LinkId, Ours>;
+pub(super) type Roster = HashMap<LinkId, LinkHandle>;
 
 /// The links whose devices are due for a probe or reminder about individual documents.
 #[derive(Default)]
-pub(super) struct Inquiries {
+pub(super) struct DueProbes {
     questioned: Vec<LinkId>,
     reminded: Vec<LinkId>,
     /// Links whose device sent no list, with their activity at that time.
-    unlisted: Vec<(LinkId, Signs)>,
+    unlisted: Vec<(LinkId, LinkActivity)>,
 }
 
 struct OpenLink {
-    ours: Ours,
-    vigil: Vigil,
+    ours: LinkHandle,
+    vigil: LinkMonitor,
     /// Whether replies were dropped since the last full sync request.
     left_out: bool,
     /// The last announcement of the gateway's certificate that was sent to this device.
@@ -92,7 +92,13 @@ impl Links {
     }
 
     /// Adds an authenticated link.
-    pub(super) fn add(&mut self, link: LinkId, peer: ConnectedPeer, ours: Ours, vigil: Vigil) {
+    pub(super) fn add(
+        &mut self,
+        link: LinkId,
+        peer: ConnectedPeer,
+        ours: LinkHandle,
+        vigil: LinkMonitor,
+    ) {
         self.roster.send_modify(|roster| drop(roster.insert(link, ours.clone())));
         self.open.insert(link, OpenLink { ours, vigil, left_out: false, told: None });
         self.observer.peers.add(&self.org, &self.app, link, peer);
@@ -113,7 +119,7 @@ impl Links {
     /// Sends the observation's replies, reports new changes to the link monitors, and closes the links that
     /// the observation wants closed.
     pub(super) fn hand_out<J: Journal>(&mut self, observation: &mut Observation<J>) {
-        for Answer { link, document, payload, urgency } in observation.take_answers() {
+        for SyncReply { link, document, payload, urgency } in observation.take_answers() {
             if let Some(open) = self.open.get(&link) {
                 self.observer.metrics.answers.inc();
                 open.ours.outbox.answer(document, payload, urgency);
@@ -127,7 +133,7 @@ impl Links {
         for link in observation.take_closing() {
             if let Some(open) = self.open.get(&link) {
                 tracing::info!(app = %self.app, "closing link to device");
-                open.ours.close.close(GivenUp::Confused);
+                open.ours.close.close(CloseReason::Confused);
             }
         }
     }
@@ -137,14 +143,14 @@ impl Links {
     pub(super) fn care<J: Journal>(
         &mut self,
         observation: &mut Observation<J>,
-    ) -> Option<Inquiries> {
+    ) -> Option<DueProbes> {
         let takes_again = observation.takes_again(Instant::now());
-        let mut due = Inquiries::default();
+        let mut due = DueProbes::default();
         let now = tokio::time::Instant::now();
         let announcement = self.announcement.borrow().clone();
         let mut behind = 0;
         for (link, open) in &mut self.open {
-            let Ours { outbox, close, pulse, .. } = &open.ours;
+            let LinkHandle { outbox, close, pulse, .. } = &open.ours;
             // Read first, because the device would still be working on this round's probes.
             open.left_out |= outbox.take_left_out() || takes_again;
             let owed = observation.incomplete(*link);
@@ -169,21 +175,21 @@ impl Links {
             }
             match open.vigil.look(now, signs) {
                 None => {}
-                Some(Care::Ask) => {
+                Some(LinkAction::Ask) => {
                     open.left_out = false;
                     pulse.expect_list();
                     outbox.request(negentropy::empty_init());
                 }
-                Some(Care::Question) => due.questioned.push(*link),
-                Some(Care::Probe) => match observation.liveness_probe(*link) {
+                Some(LinkAction::Question) => due.questioned.push(*link),
+                Some(LinkAction::Probe) => match observation.liveness_probe(*link) {
                     Some(probe) => outbox.request(probe),
                     None => open.vigil.has_no_probe(),
                 },
-                Some(Care::Remind) => due.reminded.push(*link),
-                Some(Care::Unheard) => close.close(GivenUp::Unheard),
-                Some(Care::Unanswered) => {
+                Some(LinkAction::Remind) => due.reminded.push(*link),
+                Some(LinkAction::Unheard) => close.close(CloseReason::Unheard),
+                Some(LinkAction::Unanswered) => {
                     self.observer.metrics.links_unanswered.inc();
-                    close.close(GivenUp::Unanswered);
+                    close.close(CloseReason::Unanswered);
                 }
             }
             self.observer.peers.note_behind(&self.org, &self.app, *link, left);
@@ -200,7 +206,7 @@ impl Links {
     /// The committed state can't be read.
     pub(super) fn inquire<J: Journal>(
         &mut self,
-        due: Inquiries,
+        due: DueProbes,
         observation: &mut Observation<J>,
     ) -> Result<(), ReadError> {
         for link in due.reminded {

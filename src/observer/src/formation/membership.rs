@@ -11,13 +11,13 @@ use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::links::Roster;
-use crate::answer::LinkId;
 use crate::journal::Journal;
-use crate::journal::proposer::{Broken, blocking};
+use crate::journal::proposer::{RestartRequired, blocking};
 use crate::link::access::Access;
-use crate::link::connection::{GivenUp, Ours};
-use crate::link::troubles::FormationTroubles;
-use crate::link::twins::{Twins, Use};
+use crate::link::connection::{CloseReason, LinkHandle};
+use crate::link::duplicate_keys::{DuplicateKeyDetector, KeyUsage};
+use crate::link::peer_errors::FormationPeerErrors;
+use crate::reply::LinkId;
 
 /// How often connected devices' access is checked. A revocation must take effect within a second.
 const ACCESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -40,9 +40,9 @@ pub(super) struct Membership<J> {
     journal: J,
     place: (OrgId, AppId),
     access: Access,
-    troubles: FormationTroubles,
+    troubles: FormationPeerErrors,
     roster: watch::Receiver<Roster>,
-    twins: Twins,
+    twins: DuplicateKeyDetector,
     revocations: Revocations,
 }
 
@@ -52,7 +52,7 @@ impl<J: Journal> Membership<J> {
         journal: J,
         place: (OrgId, AppId),
         access: Access,
-        troubles: FormationTroubles,
+        troubles: FormationPeerErrors,
         roster: watch::Receiver<Roster>,
     ) -> Self {
         let (twins, revocations) = Default::default();
@@ -60,7 +60,7 @@ impl<J: Journal> Membership<J> {
     }
 
     /// Checks the links periodically. Returns only if the committed state can't be read.
-    pub(super) async fn enforce(mut self) -> Broken {
+    pub(super) async fn enforce(mut self) -> RestartRequired {
         let mut checks = interval(ACCESS_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -73,23 +73,26 @@ impl<J: Journal> Membership<J> {
     }
 
     /// Checks that every connected device is still admitted.
-    async fn check_access(&mut self, links: &Roster) -> Result<(), Broken> {
+    async fn check_access(&mut self, links: &Roster) -> Result<(), RestartRequired> {
         if links.is_empty() {
             return Ok(());
         }
         let keys: BTreeSet<_> = links.values().map(|open| open.id).collect();
-        let judged =
-            self.access.standings(keys.into_iter().collect(), true).await.map_err(Broken)?;
+        let judged = self
+            .access
+            .standings(keys.into_iter().collect(), true)
+            .await
+            .map_err(RestartRequired)?;
         for (key, standing) in judged {
             if standing.is_admitted() {
                 continue;
             }
             for open in links.values().filter(|open| open.id == key) {
                 self.access.tell(key, standing, open.address);
-                open.close.close(GivenUp::Refused);
+                open.close.close(CloseReason::Refused);
             }
         }
-        let uses: Vec<Use> = links.values().map(Ours::shows).collect();
+        let uses: Vec<KeyUsage> = links.values().map(LinkHandle::shows).collect();
         if let Some(keys) = self.twins.look(&uses, tokio::time::Instant::now()) {
             self.troubles.in_two_places(&keys);
         }
@@ -97,7 +100,7 @@ impl<J: Journal> Membership<J> {
     }
 
     /// Sends each connected device the revocations that it hasn't been sent yet.
-    async fn tell_revocations(&mut self, links: &Roster) -> Result<(), Broken> {
+    async fn tell_revocations(&mut self, links: &Roster) -> Result<(), RestartRequired> {
         let (org, app) = self.place.clone();
         let (journal, known) = (self.journal.clone(), self.revocations.known);
         let read = blocking(move || journal.revocations(&org, &app, known)).await?;

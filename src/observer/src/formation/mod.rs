@@ -7,12 +7,12 @@
 //!                    └──closes, revocations── membership ◄─ the open links
 //! ```
 
+mod context;
 mod frames;
 mod links;
 mod membership;
 mod observing;
 mod opening;
-mod surroundings;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,20 +25,20 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::journal::Journal;
-use crate::journal::proposer::{Broken, Proposer, blocking};
+use crate::journal::proposer::{Proposer, RestartRequired, blocking};
 use crate::link::access::Access;
-use crate::link::admission::Desk;
-use crate::link::connection::{ARRIVALS_MAX, Entrance};
+use crate::link::admission::EnrollmentHandler;
+use crate::link::connection::{ARRIVALS_MAX, LinkServer};
 use crate::link::credentials::OwnCertificate;
-use crate::link::dialing::{self, Dialling};
+use crate::link::dialing::{self, DialContext};
 use crate::link::peers::{self, Peers};
+pub(crate) use context::FormationContext;
 #[cfg(test)]
 pub(crate) use frames::observe;
 use links::Links;
 use membership::Membership;
-use observing::Observing;
+use observing::ObservationTask;
 use opening::begin;
-pub(crate) use surroundings::Surroundings;
 
 /// How often the connected devices are written to the state.
 const REMEMBER_INTERVAL: Duration = Duration::from_secs(60);
@@ -52,9 +52,9 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// The committed state can't be read. All of the organization's tasks must restart.
 pub(crate) async fn run<J: Journal>(
-    around: Surroundings<J>,
+    around: FormationContext<J>,
     formation: Formation,
-) -> Result<(), Broken> {
+) -> Result<(), RestartRequired> {
     let _tracked = around.proposer.metrics.gaps.track(&around.proposer.org, &formation.app_id);
     let Some((endpoint, key, secret)) = begin(&around, &formation).await else {
         return Ok(());
@@ -80,7 +80,7 @@ pub(crate) async fn run<J: Journal>(
     );
     let (arrivals, inbox) = mpsc::channel(ARRIVALS_MAX);
     let links_shutdown = around.shutdown.child_token();
-    let desk = Desk {
+    let desk = EnrollmentHandler {
         service: around.observer.service.clone(),
         org: org.clone(),
         app: app.clone(),
@@ -104,12 +104,12 @@ pub(crate) async fn run<J: Journal>(
         (org.clone(), app.clone()),
         endpoint.id(),
     );
-    let mut entrance = Entrance::new(arrivals);
+    let mut entrance = LinkServer::new(arrivals);
     // Documents count too, because a leader may have crashed before it persisted its peers.
     if !remembered.is_empty() || formation.documents > 0 {
         entrance.note_failover();
     }
-    let dialling = Dialling {
+    let dialling = DialContext {
         endpoint: endpoint.clone(),
         key: Arc::new(key),
         entrance,
@@ -133,11 +133,11 @@ pub(crate) async fn run<J: Journal>(
     let links = Links::new(around.observer.clone(), place.clone(), announcement, peers_changed);
     let journal = around.proposer.journal.clone();
     let membership = Membership::new(journal, place, access, troubles.clone(), links.roster());
-    let its_own = Surroundings { shutdown: links_shutdown.clone(), ..around.clone() };
-    let observing = Observing::new(its_own, app.clone(), links, inbox);
+    let its_own = FormationContext { shutdown: links_shutdown.clone(), ..around.clone() };
+    let observing = ObservationTask::new(its_own, app.clone(), links, inbox);
     let mut observing = AbortOnDropHandle::new(tokio::spawn(observing.run()));
     let outcome = tokio::select! {
-        ended = &mut observing => ended.unwrap_or_else(|error| Err(Broken(error.to_string()))),
+        ended = &mut observing => ended.unwrap_or_else(|error| Err(RestartRequired(error.to_string()))),
         broken = membership.enforce() => {
             links_shutdown.cancel();
             // The observation must stop before its peers are cleared. Only the first failure is reported.

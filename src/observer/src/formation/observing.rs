@@ -11,13 +11,13 @@ use peat_gateway_state::space::ReadError;
 use tokio::sync::mpsc;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
+use super::context::FormationContext;
 use super::frames::{keep_newest_states, observe};
-use super::links::{Inquiries, Links};
-use super::surroundings::Surroundings;
+use super::links::{DueProbes, Links};
 use crate::journal::Journal;
 use crate::journal::compaction::Growth;
 use crate::journal::pipeline::{Job, NOTICES_MAX, Notice};
-use crate::journal::proposer::{Broken, blocking};
+use crate::journal::proposer::{RestartRequired, blocking};
 use crate::link::connection::Arrival;
 use crate::observation::Observation;
 
@@ -31,12 +31,12 @@ enum Work {
     /// Process these frames, after any deferred snapshot that is due.
     Frames(VecDeque<Arrival>),
     /// Build probes and reminders for devices.
-    Inquiries(Inquiries),
+    Inquiries(DueProbes),
 }
 
 /// An observation with its queues and links.
-pub(super) struct Observing<J> {
-    around: Surroundings<J>,
+pub(super) struct ObservationTask<J> {
+    around: FormationContext<J>,
     app: AppId,
     observation: Observation<J>,
     links: Links,
@@ -50,10 +50,10 @@ pub(super) struct Observing<J> {
     rounds: Interval,
 }
 
-impl<J: Journal> Observing<J> {
+impl<J: Journal> ObservationTask<J> {
     /// Creates the task's state. Boxed, because the whole value moves between threads.
     pub(super) fn new(
-        around: Surroundings<J>,
+        around: FormationContext<J>,
         app: AppId,
         links: Links,
         arrivals: mpsc::Receiver<Arrival>,
@@ -82,7 +82,7 @@ impl<J: Journal> Observing<J> {
     ///
     /// # Errors
     /// The committed state can't be read.
-    pub(super) async fn run(mut self: Box<Self>) -> Result<(), Broken> {
+    pub(super) async fn run(mut self: Box<Self>) -> Result<(), RestartRequired> {
         self = blocking(move || self.observation.restore_gaps().map(|()| self)).await?;
         while let Some(work) = self.wait_for_work().await {
             self = blocking(move || self.work(work).map(|()| self)).await?;

@@ -12,7 +12,7 @@ use peat_gateway_state::record::Formation;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
-use super::surroundings::Surroundings;
+use super::context::FormationContext;
 use crate::journal::Journal;
 
 /// Initial backoff before retrying a formation that failed to open. Doubles with each attempt.
@@ -25,7 +25,7 @@ const PORT_PATIENCE: Duration = Duration::from_secs(10);
 /// Decrypts the genesis and binds the endpoint, retrying until both succeed. Logs each new error once.
 /// Returns `None` at shutdown.
 pub(super) async fn begin<J: Journal>(
-    around: &Surroundings<J>,
+    around: &FormationContext<J>,
     formation: &Formation,
 ) -> Option<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>)> {
     let (org, app) = (&around.proposer.org, &formation.app_id);
@@ -52,7 +52,7 @@ pub(super) async fn begin<J: Journal>(
 }
 
 async fn open<J: Journal>(
-    around: &Surroundings<J>,
+    around: &FormationContext<J>,
     formation: &Formation,
 ) -> Result<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>), String> {
     let (org, app) = (&around.proposer.org, &formation.app_id);
@@ -72,7 +72,7 @@ async fn open<J: Journal>(
 /// Binds the endpoint to the formation's assigned port if ports are fixed. Otherwise prefers the port that
 /// it last used, and falls back to any port.
 async fn bind<J: Journal>(
-    around: &Surroundings<J>,
+    around: &FormationContext<J>,
     formation: &Formation,
     identity: &SecretKey,
 ) -> Result<MeshEndpoint, BindError> {

@@ -12,7 +12,7 @@ use peat_gateway_state::space::{ReadError, Reader, Space};
 use peat_gateway_state::{Actor, Command, Outcome, keys, query};
 
 use super::Journal;
-use super::standing::{self, Standing};
+use super::admission_status::{self, AdmissionStatus};
 use crate::document::stored::StoredDocument;
 
 /// Maximum number of revoked keys per formation that are announced to devices. Each is a document in the
@@ -134,8 +134,8 @@ impl Journal for LeaderJournal {
         own: &PublicKey,
         key: &PublicKey,
         is_connected: bool,
-    ) -> Result<Standing, ReadError> {
-        standing::judge(
+    ) -> Result<AdmissionStatus, ReadError> {
+        admission_status::judge(
             &self.work.handle.local_view(),
             (org, app),
             own,

@@ -1,10 +1,10 @@
 //! The observer's interface to the cluster: proposals, and reads of the committed state.
 
+pub(super) mod admission_status;
 pub(super) mod compaction;
 pub(super) mod leader;
 pub(super) mod pipeline;
 pub(super) mod proposer;
-pub(super) mod standing;
 
 use std::future::Future;
 
@@ -17,7 +17,7 @@ use peat_gateway_state::space::ReadError;
 use peat_gateway_state::{Actor, Command, Outcome};
 
 use crate::document::stored::StoredDocument;
-use standing::Standing;
+use admission_status::AdmissionStatus;
 
 /// Reads the committed state and proposes commands. The leader uses [`leader::LeaderJournal`];
 /// tests have their own implementation.
@@ -98,7 +98,7 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         own: &PublicKey,
         key: &PublicKey,
         is_connected: bool,
-    ) -> Result<Standing, ReadError>;
+    ) -> Result<AdmissionStatus, ReadError>;
 
     /// Returns a formation's revoked keys, with a counter that advances on each revocation. Returns `None` if
     /// the counter still equals `known`.

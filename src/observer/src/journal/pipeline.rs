@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::Journal;
-use super::proposer::{Broken, Proposer};
+use super::proposer::{Proposer, RestartRequired};
 use crate::document::event;
 
 /// Maximum number of events per item and per command.
@@ -101,12 +101,12 @@ pub(crate) fn pieces(events: Vec<NewEvent>) -> Vec<(Vec<NewEvent>, usize)> {
 /// Processes jobs in order until the queue is closed or `shutdown` is canceled.
 ///
 /// # Errors
-/// See [`Broken`].
+/// See [`RestartRequired`].
 pub(crate) async fn run<J: Journal>(
     proposer: Proposer<J>,
     mut queue: mpsc::Receiver<Job>,
     shutdown: CancellationToken,
-) -> Result<(), Broken> {
+) -> Result<(), RestartRequired> {
     let pipeline = Pipeline { proposer };
     loop {
         let first = tokio::select! {
@@ -144,7 +144,7 @@ struct Pipeline<J> {
 
 impl<J: Journal> Pipeline<J> {
     /// Journals a group and notifies its formations.
-    async fn settle(&self, jobs: Vec<Job>) -> Result<(), Broken> {
+    async fn settle(&self, jobs: Vec<Job>) -> Result<(), RestartRequired> {
         let items: Vec<&Item> = jobs.iter().map(|job| &job.item).collect();
         let together = self.append(&items).await?;
         for (at, job) in jobs.iter().enumerate() {
@@ -196,7 +196,7 @@ impl<J: Journal> Pipeline<J> {
     }
 
     /// Proposes items as one command, retrying while the cluster can't accept it.
-    async fn append(&self, items: &[&Item]) -> Result<Result<(), Refusal>, Broken> {
+    async fn append(&self, items: &[&Item]) -> Result<Result<(), Refusal>, RestartRequired> {
         let mut batches: Vec<DocumentBatch> = Vec::new();
         let names_senders = self.proposer.journal.version() >= IDENTITY_FROM;
         for item in items {
@@ -241,7 +241,7 @@ impl<J: Journal> Pipeline<J> {
                 metrics.changes_journalled.inc_by((count as u64).saturating_sub(known));
                 Ok(Ok(()))
             }
-            other => Err(Broken(format!("unexpected outcome for a batch: {other:?}"))),
+            other => Err(RestartRequired(format!("unexpected outcome for a batch: {other:?}"))),
         }
     }
 
@@ -250,7 +250,7 @@ impl<J: Journal> Pipeline<J> {
         &self,
         item: &Item,
         event: &NewEvent,
-    ) -> Result<Result<SequencedEvent, Refusal>, Broken> {
+    ) -> Result<Result<SequencedEvent, Refusal>, RestartRequired> {
         if event::encoded_bytes(event) <= ITEM_BYTES_MAX {
             return Ok(Ok(SequencedEvent::Inline(event.clone())));
         }

@@ -25,7 +25,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 /// All of the organization's tasks must be stopped and restarted from the committed state.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("failed to journal a batch: {0}")]
-pub(crate) struct Broken(pub String);
+pub(crate) struct RestartRequired(pub String);
 
 /// Runs work that reads the disk or documents on a blocking thread, so that it doesn't stall other tasks.
 ///
@@ -33,11 +33,11 @@ pub(crate) struct Broken(pub String);
 /// The committed state can't be read, or the work panicked.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
-) -> Result<T, Broken> {
+) -> Result<T, RestartRequired> {
     tokio::task::spawn_blocking(work)
         .await
-        .map_err(|error| Broken(error.to_string()))?
-        .map_err(|error| Broken(error.to_string()))
+        .map_err(|error| RestartRequired(error.to_string()))?
+        .map_err(|error| RestartRequired(error.to_string()))
 }
 
 /// Proposes the observer's commands for one organization, with retries.
@@ -61,7 +61,7 @@ impl<J: Journal> Proposer<J> {
         app: &AppId,
         document: &DocumentKey,
         bytes: &[u8],
-    ) -> Result<Result<(Hash32, u32), Refusal>, Broken> {
+    ) -> Result<Result<(Hash32, u32), Refusal>, RestartRequired> {
         let id = Hash32(Sha256::digest(bytes).into());
         let mut parts = 0;
         for chunk in bytes.chunks(PART_BYTES_MAX) {
@@ -85,8 +85,8 @@ impl<J: Journal> Proposer<J> {
     /// Retries a proposal until the cluster returns an outcome. This can take long while the journal is full.
     ///
     /// # Errors
-    /// See [`Broken`].
-    pub(crate) async fn propose(&self, command: &Command) -> Result<Outcome, Broken> {
+    /// See [`RestartRequired`].
+    pub(crate) async fn propose(&self, command: &Command) -> Result<Outcome, RestartRequired> {
         self.propose_or_yield(command, false).await
     }
 
@@ -94,12 +94,12 @@ impl<J: Journal> Proposer<J> {
     /// retrying.
     ///
     /// # Errors
-    /// See [`Broken`].
+    /// See [`RestartRequired`].
     pub(crate) async fn propose_or_yield(
         &self,
         command: &Command,
         is_divisible: bool,
-    ) -> Result<Outcome, Broken> {
+    ) -> Result<Outcome, RestartRequired> {
         let mut delay = RETRY_DELAY_MIN;
         let mut stall = None;
         let mut report_stall = |detail: &str| {
@@ -108,7 +108,7 @@ impl<J: Journal> Proposer<J> {
         loop {
             match self.journal.propose(command.clone()).await {
                 Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Fenced => {
-                    return Err(Broken(refusal.detail));
+                    return Err(RestartRequired(refusal.detail));
                 }
                 Ok(Outcome::Refused(refusal))
                     if is_divisible && refusal.code == code::JOURNAL_FULL =>
@@ -122,7 +122,7 @@ impl<J: Journal> Proposer<J> {
                 Ok(outcome) => return Ok(outcome),
                 Err(ProposeError::NoSpace(_)) => report_stall("the cluster is out of disk space"),
                 Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {}
-                Err(error) => return Err(Broken(error.to_string())),
+                Err(error) => return Err(RestartRequired(error.to_string())),
             }
             self.metrics.journal_waits.inc();
             tokio::time::sleep(delay).await;

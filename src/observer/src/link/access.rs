@@ -14,17 +14,17 @@ use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::space::ReadError;
 
-use super::troubles::FormationTroubles;
+use super::peer_errors::FormationPeerErrors;
 use crate::journal::Journal;
-use crate::journal::standing::Standing;
+use crate::journal::admission_status::AdmissionStatus;
 
-type Judge = dyn Fn(PublicKey, bool) -> Result<Standing, ReadError> + Send + Sync;
+type Judge = dyn Fn(PublicKey, bool) -> Result<AdmissionStatus, ReadError> + Send + Sync;
 
 /// Decides which devices may connect to one formation. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Access {
     judge: Arc<Judge>,
-    troubles: FormationTroubles,
+    troubles: FormationPeerErrors,
     service: Service,
     place: (OrgId, AppId),
 }
@@ -34,7 +34,7 @@ impl Access {
     pub(crate) fn new<J: Journal>(
         journal: J,
         service: Service,
-        troubles: FormationTroubles,
+        troubles: FormationPeerErrors,
         place: (OrgId, AppId),
         own: EndpointId,
     ) -> Self {
@@ -58,7 +58,7 @@ impl Access {
         if let Some(standing) = standing {
             self.tell(peer, standing, address);
         }
-        standing.is_some_and(Standing::is_admitted)
+        standing.is_some_and(AdmissionStatus::is_admitted)
     }
 
     /// Checks several devices on a blocking thread. `are_connected` is set if they already have a link.
@@ -69,7 +69,7 @@ impl Access {
         &self,
         peers: Vec<EndpointId>,
         are_connected: bool,
-    ) -> Result<Vec<(EndpointId, Standing)>, String> {
+    ) -> Result<Vec<(EndpointId, AdmissionStatus)>, String> {
         let judge = self.judge.clone();
         let judged = tokio::task::spawn_blocking(move || {
             let judged = peers
@@ -82,18 +82,25 @@ impl Access {
     }
 
     /// Reports a rejected device in this gateway's health status and in the audit log.
-    pub(crate) fn tell(&self, peer: EndpointId, standing: Standing, address: Option<SocketAddr>) {
+    pub(crate) fn tell(
+        &self,
+        peer: EndpointId,
+        standing: AdmissionStatus,
+        address: Option<SocketAddr>,
+    ) {
         let Some(advice) = standing.advice() else { return };
         self.troubles.refused(peer, advice);
         let (org, app) = &self.place;
         let source = address.map_or_else(String::new, |from| from.ip().to_canonical().to_string());
         let (code, detail) = match standing {
-            Standing::Revoked => ("key_revoked", "the device's certificate is revoked"),
-            Standing::Expired => ("certificate_expired", "the device's certificate has expired"),
+            AdmissionStatus::Revoked => ("key_revoked", "the device's certificate is revoked"),
+            AdmissionStatus::Expired => {
+                ("certificate_expired", "the device's certificate has expired")
+            }
             _ => ("certificate_required", "the device has no certificate"),
         };
         // Excluding a revoked device is intended, so its content isn't missing.
-        if standing != Standing::Revoked {
+        if standing != AdmissionStatus::Revoked {
             self.troubles.excluded(peer, detail, advice);
         }
         let target = format!("mesh link {org}/{app}");

@@ -23,20 +23,20 @@ use peat_gateway_state::outcome::code;
 use zeroize::Zeroizing;
 
 /// Handles enrollment requests for one formation.
-pub(crate) struct Desk {
+pub(crate) struct EnrollmentHandler {
     pub(crate) service: Service,
     pub(crate) org: OrgId,
     pub(crate) app: AppId,
     pub(crate) mesh_id: String,
 }
 
-impl fmt::Debug for Desk {
+impl fmt::Debug for EnrollmentHandler {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Desk").field("app", &self.app).finish_non_exhaustive()
     }
 }
 
-impl Enroll for Desk {
+impl Enroll for EnrollmentHandler {
     fn enroll(
         &self,
         request: EnrollmentRequest,
@@ -67,7 +67,7 @@ fn source(from: Option<SocketAddr>) -> String {
     from.map_or_else(String::new, |from| from.ip().to_canonical().to_string())
 }
 
-impl Desk {
+impl EnrollmentHandler {
     async fn decide(&self, request: &EnrollmentRequest, source: &str) -> Result<Decision, Error> {
         let application = request.application();
         self.check(application)

@@ -17,13 +17,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::census::Census;
+use super::document_counter::DocumentCounter;
+use super::duplicate_keys::KeyUsage;
+use super::monitor::{LinkActivity, LinkMonitor};
 use super::outbox::Outbox;
 use super::peers::ConnectedPeer;
-use super::twins::Use;
-use super::vigil::{Signs, Vigil};
-use crate::answer::LinkId;
-use crate::sighting::Sighting;
+use crate::document_message::DocumentMessage;
+use crate::reply::LinkId;
 
 /// Maximum payload bytes of a formation's received but unprocessed frames. At the limit, its links block.
 pub(crate) const IN_FLIGHT_BYTES_MAX: usize = 128 << 20;
@@ -38,11 +38,11 @@ const CLOSE_CODE: u32 = 0;
 /// An event on a link, passed to the formation. A frame's permit reserves its memory.
 pub(crate) enum Arrival {
     /// A new link is authenticated and ready.
-    Connected { link: LinkId, peer: ConnectedPeer, ours: Box<Ours>, vigil: Box<Vigil> },
+    Connected { link: LinkId, peer: ConnectedPeer, ours: Box<LinkHandle>, vigil: Box<LinkMonitor> },
     /// A frame arrived. `is_listed` is set if the frame was part of a batch.
     Frame { link: LinkId, frame: Frame, is_listed: bool, share: OwnedSemaphorePermit },
     /// The remaining document messages of a partly processed frame.
-    Begun { link: LinkId, said: VecDeque<Sighting>, share: OwnedSemaphorePermit },
+    Begun { link: LinkId, said: VecDeque<DocumentMessage>, share: OwnedSemaphorePermit },
     /// Received bytes could not be decoded as a frame.
     Malformed { link: LinkId, reason: String },
     /// The link has closed.
@@ -51,27 +51,27 @@ pub(crate) enum Arrival {
 
 /// The formation's side of a link. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Ours {
+pub(crate) struct LinkHandle {
     pub(crate) outbox: Outbox,
     pub(crate) close: Closer,
-    pub(crate) pulse: Pulse,
+    pub(crate) pulse: ActivityTracker,
     /// The endpoint ID of the remote device.
     pub(crate) id: EndpointId,
     pub(crate) address: Option<SocketAddr>,
     pub(crate) began: Instant,
 }
 
-impl Ours {
+impl LinkHandle {
     /// Returns the link's key, address and timestamps, for duplicate key detection.
-    pub(crate) fn shows(&self) -> Use {
+    pub(crate) fn shows(&self) -> KeyUsage {
         let heard = self.pulse.heard();
-        Use { key: self.id, address: self.address, began: self.began, heard }
+        KeyUsage { key: self.id, address: self.address, began: self.began, heard }
     }
 }
 
 /// Why the formation closed a link.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum GivenUp {
+pub(crate) enum CloseReason {
     /// The device sent malformed frames, or a replica diverged from the committed state.
     Confused,
     /// The device didn't respond.
@@ -86,12 +86,12 @@ pub(crate) enum GivenUp {
 #[derive(Clone)]
 pub(crate) struct Closer {
     token: CancellationToken,
-    why: Arc<OnceLock<GivenUp>>,
+    why: Arc<OnceLock<CloseReason>>,
 }
 
 impl Closer {
     /// Closes the link. Only the first reason is kept.
-    pub(crate) fn close(&self, why: GivenUp) {
+    pub(crate) fn close(&self, why: CloseReason) {
         self.why.get_or_init(|| why);
         self.token.cancel();
     }
@@ -99,24 +99,24 @@ impl Closer {
 
 /// A link's activity, as recorded by the link's reading task. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Pulse {
+pub(crate) struct ActivityTracker {
     began: Instant,
-    inner: Arc<Beats>,
+    inner: Arc<ActivityCounters>,
     sender: LinkSender,
 }
 
 #[derive(Default)]
-struct Beats {
+struct ActivityCounters {
     /// Time of the last received frame, in ms since the link opened, plus one. 0 means never.
     heard: AtomicU64,
     /// The number of frames that the device sent individually, outside of a list.
     frames: AtomicU64,
     /// Whether a received frame is waiting for the formation.
     waits: AtomicBool,
-    census: Census,
+    census: DocumentCounter,
 }
 
-impl Pulse {
+impl ActivityTracker {
     fn new(sender: LinkSender) -> Self {
         Self { began: Instant::now(), inner: Arc::default(), sender }
     }
@@ -127,12 +127,12 @@ impl Pulse {
     }
 
     /// Returns the link's current activity for the link monitor.
-    pub(crate) fn signs(&self, left_out: bool, owes: bool, answers: u64) -> Signs {
+    pub(crate) fn signs(&self, left_out: bool, owes: bool, answers: u64) -> LinkActivity {
         if self.inner.waits.load(Ordering::Relaxed) {
             // The gateway doesn't read while it is busy, so that time doesn't count as device inactivity.
             self.beat();
         }
-        Signs {
+        LinkActivity {
             heard: self.heard(),
             listed: self.sender.entries_announced(),
             named: self.inner.census.count() + self.entries_left(),
@@ -163,7 +163,7 @@ impl Pulse {
 
 /// Numbers new links and connects them to the formation's queue. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Entrance {
+pub(crate) struct LinkServer {
     arrivals: mpsc::Sender<Arrival>,
     in_flight: Arc<Semaphore>,
     next_link: Arc<AtomicU64>,
@@ -171,7 +171,7 @@ pub(crate) struct Entrance {
     failover: Option<Instant>,
 }
 
-impl Entrance {
+impl LinkServer {
     pub(crate) fn new(arrivals: mpsc::Sender<Arrival>) -> Self {
         Self {
             arrivals,
@@ -193,7 +193,7 @@ impl Entrance {
         link: Link,
         renews: bool,
         shutdown: &CancellationToken,
-    ) -> Option<GivenUp> {
+    ) -> Option<CloseReason> {
         let number = self.next_link.fetch_add(1, Ordering::Relaxed);
         let peer = ConnectedPeer {
             peer_id: link.peer_id().to_string(),
@@ -203,13 +203,14 @@ impl Entrance {
             documents_behind: 0,
         };
         let sender = link.sender();
-        let (outbox, pulse) = (Outbox::default(), Pulse::new(sender.clone()));
+        let (outbox, pulse) = (Outbox::default(), ActivityTracker::new(sender.clone()));
         let close = Closer { token: shutdown.child_token(), why: Arc::default() };
         // Devices that use peat-protocol don't lose track of connections, and they offer a document to all
         // their peers whenever any peer requests it.
         let questions = link.dialect() != Dialect::Named;
-        let vigil = Box::new(Vigil::new(Instant::now(), questions, renews).after(self.failover));
-        let ours = Box::new(Ours {
+        let vigil =
+            Box::new(LinkMonitor::new(Instant::now(), questions, renews).after(self.failover));
+        let ours = Box::new(LinkHandle {
             outbox: outbox.clone(),
             close: close.clone(),
             pulse: pulse.clone(),
@@ -229,7 +230,7 @@ impl Entrance {
             }
         }
         match close.why.get() {
-            Some(GivenUp::Refused) => refuse(&sender),
+            Some(CloseReason::Refused) => refuse(&sender),
             _ => sender.close(CLOSE_CODE, ""),
         }
         // Sending fails only if the formation has already stopped.
@@ -238,7 +239,7 @@ impl Entrance {
         close.why.get().copied()
     }
 
-    async fn read(&self, number: LinkId, mut link: Link, pulse: &Pulse) {
+    async fn read(&self, number: LinkId, mut link: Link, pulse: &ActivityTracker) {
         while let Some(event) = link.recv().await {
             pulse.inner.waits.store(true, Ordering::Relaxed);
             let is_listed = matches!(event, LinkEvent::Listed(_));

@@ -27,9 +27,9 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
-use super::connection::{Entrance, GivenUp, refuse};
+use super::connection::{CloseReason, LinkServer, refuse};
 use super::credentials::OwnCertificate;
-use super::troubles::FormationTroubles;
+use super::peer_errors::FormationPeerErrors;
 
 /// Initial backoff before redialing a device. Doubles with each attempt.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(200);
@@ -111,18 +111,18 @@ fn from_record(dialect: PeerDialect) -> Dialect {
 
 /// The number of incoming links from each device. Cheap to clone.
 #[derive(Clone, Default)]
-struct Callers(Arc<watch::Sender<HashMap<EndpointId, usize>>>);
+struct InboundLinks(Arc<watch::Sender<HashMap<EndpointId, usize>>>);
 
 /// A guard that counts one incoming link until dropped.
-struct Caller {
-    callers: Callers,
+struct InboundLinkGuard {
+    callers: InboundLinks,
     id: EndpointId,
 }
 
-impl Callers {
-    fn enter(&self, id: EndpointId) -> Caller {
+impl InboundLinks {
+    fn enter(&self, id: EndpointId) -> InboundLinkGuard {
         self.0.send_modify(|links| *links.entry(id).or_default() += 1);
-        Caller { callers: self.clone(), id }
+        InboundLinkGuard { callers: self.clone(), id }
     }
 
     /// Waits until the device has no incoming link. Cancel-safe.
@@ -133,7 +133,7 @@ impl Callers {
     }
 }
 
-impl Drop for Caller {
+impl Drop for InboundLinkGuard {
     fn drop(&mut self) {
         self.callers.0.send_modify(|links| {
             if let Some(count) = links.get_mut(&self.id) {
@@ -148,11 +148,11 @@ impl Drop for Caller {
 
 /// The state shared by a formation's dialing tasks. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Dialling {
+pub(crate) struct DialContext {
     pub(crate) endpoint: MeshEndpoint,
     pub(crate) key: Arc<FormationKey>,
-    pub(crate) entrance: Entrance,
-    pub(crate) troubles: FormationTroubles,
+    pub(crate) entrance: LinkServer,
+    pub(crate) troubles: FormationPeerErrors,
     pub(crate) certificate: OwnCertificate,
     pub(crate) access: Access,
     pub(crate) shutdown: CancellationToken,
@@ -160,15 +160,15 @@ pub(crate) struct Dialling {
 
 /// Dials all targets and accepts incoming connections until shutdown. Devices that aren't members are passed
 /// to `desk`, the enrollment handler.
-pub(crate) async fn run(dialling: Dialling, targets: Targets, desk: Arc<dyn Enroll>) {
-    let callers = Callers::default();
+pub(crate) async fn run(dialling: DialContext, targets: Targets, desk: Arc<dyn Enroll>) {
+    let callers = InboundLinks::default();
     let mut tasks = JoinSet::new();
     let dialled: BTreeSet<EndpointId> = targets.keys().copied().collect();
     let mut silent = BTreeSet::new();
     for (id, target) in targets {
         tasks.spawn(dial(dialling.clone(), callers.clone(), id, target));
     }
-    let Dialling { endpoint, key, shutdown, .. } = &dialling;
+    let DialContext { endpoint, key, shutdown, .. } = &dialling;
     let mut acceptor = endpoint.acceptor((**key).clone()).admitting(desk);
     loop {
         let accepted = tokio::select! {
@@ -209,12 +209,17 @@ pub(crate) async fn run(dialling: Dialling, targets: Targets, desk: Arc<dyn Enro
 }
 
 /// Maintains one connection to one device until shutdown.
-async fn dial(dialling: Dialling, callers: Callers, id: EndpointId, target: Target) {
+async fn dial(dialling: DialContext, callers: InboundLinks, id: EndpointId, target: Target) {
     let shutdown = dialling.shutdown.clone();
     shutdown.run_until_cancelled(keep_dialling(dialling, callers, id, target)).await;
 }
 
-async fn keep_dialling(dialling: Dialling, callers: Callers, id: EndpointId, mut target: Target) {
+async fn keep_dialling(
+    dialling: DialContext,
+    callers: InboundLinks,
+    id: EndpointId,
+    mut target: Target,
+) {
     let mut delay = REDIAL_DELAY_MIN;
     let mut renews = true;
     loop {
@@ -229,7 +234,7 @@ async fn keep_dialling(dialling: Dialling, callers: Callers, id: EndpointId, mut
                 target.dialect = Some(link.dialect());
                 delay = REDIAL_DELAY_MIN;
                 let ended = dialling.entrance.serve(link, renews, &dialling.shutdown).await;
-                renews = ended != Some(GivenUp::Unheard);
+                renews = ended != Some(CloseReason::Unheard);
                 if let Some(reason) = ended {
                     tracing::info!(peer = %id, ?reason, "reconnecting to device");
                     sleep(FAREWELL).await;
@@ -256,7 +261,11 @@ async fn keep_dialling(dialling: Dialling, callers: Callers, id: EndpointId, mut
     }
 }
 
-async fn connect(dialling: &Dialling, id: EndpointId, target: &Target) -> Result<Link, LinkError> {
+async fn connect(
+    dialling: &DialContext,
+    id: EndpointId,
+    target: &Target,
+) -> Result<Link, LinkError> {
     let peer = PeerAddress { id, sockets: resolve(&target.addresses).await };
     match target.dialect {
         Some(dialect) => dialling.endpoint.connect(&peer, &dialling.key, dialect).await,
@@ -337,7 +346,7 @@ mod tests {
 
     #[tokio::test]
     async fn device_is_dialed_once_all_its_inbound_links_have_closed() {
-        let callers = Callers::default();
+        let callers = InboundLinks::default();
         let id = identity::endpoint_id(&[1; 32], "node");
         let (first, second) = (callers.enter(id), callers.enter(id));
         drop(first);

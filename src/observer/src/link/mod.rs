@@ -2,13 +2,13 @@
 
 pub(super) mod access;
 pub(super) mod admission;
-mod census;
 pub(super) mod connection;
 pub(super) mod credentials;
 pub(super) mod dialing;
+mod document_counter;
+pub(super) mod duplicate_keys;
+pub(super) mod monitor;
 pub(super) mod outbox;
+pub(super) mod peer_errors;
 pub(super) mod peers;
 pub(super) mod ports;
-pub(super) mod troubles;
-pub(super) mod twins;
-pub(super) mod vigil;

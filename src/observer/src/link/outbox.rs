@@ -15,7 +15,7 @@ use peat_gateway_state::ids::DocumentKey;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use crate::answer::Urgency;
+use crate::reply::Urgency;
 
 /// Maximum number of documents with a queued reply. Further replies are dropped.
 pub(crate) const ANSWERS_MAX: usize = 200_000;

@@ -12,8 +12,8 @@ use peat_gateway_state::record::{Peer, PeerDialect, PeerLink};
 
 use super::access::Access;
 use crate::journal::Journal;
+use crate::journal::admission_status::AdmissionStatus;
 use crate::journal::proposer::Proposer;
-use crate::journal::standing::Standing;
 
 /// Maximum number of peers per command, as enforced by the state machine.
 const REMEMBERED_AT_ONCE_MAX: usize = 64;
@@ -107,7 +107,7 @@ pub(crate) async fn remember<J: Journal>(
         Ok(_) if proposer.journal.version() < PEAT_NODE_FROM => BTreeSet::new(),
         Ok(judged) => judged
             .into_iter()
-            .filter(|(_, standing)| *standing == Standing::AdmittedUncertified)
+            .filter(|(_, standing)| *standing == AdmissionStatus::AdmittedUncertified)
             .map(|(id, _)| id.to_string())
             .collect(),
         Err(error) => {

@@ -65,19 +65,19 @@ pub(crate) const UNKNOWN_CHANGE: ChangeHash = ChangeHash([0xff; 32]);
 
 /// The memory budget for a link's changes whose ancestors are missing. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct OrphanRoom {
+pub(super) struct OrphanBudget {
     link: Arc<Semaphore>,
     formation: Arc<Semaphore>,
 }
 
-impl Default for OrphanRoom {
+impl Default for OrphanBudget {
     fn default() -> Self {
         let formation = Arc::new(Semaphore::new(FORMATION_ORPHAN_BYTES_MAX / PERMIT_BYTES));
         Self { link: Self::link(), formation }
     }
 }
 
-impl OrphanRoom {
+impl OrphanBudget {
     fn link() -> Arc<Semaphore> {
         Arc::new(Semaphore::new(LINK_ORPHAN_BYTES_MAX / PERMIT_BYTES))
     }
@@ -130,7 +130,7 @@ pub(super) struct Exchange {
     shared: Vec<ChangeHash>,
     /// Changes from this device whose ancestors are missing.
     orphans: HashMap<ChangeHash, Orphan>,
-    orphan_room: OrphanRoom,
+    orphan_room: OrphanBudget,
     /// The heads in the latest reply, and when it was built.
     answered: Option<(Vec<ChangeHash>, Instant)>,
     /// The hashes that the latest reply requested.
@@ -145,7 +145,7 @@ pub(super) struct Exchange {
 
 impl Exchange {
     /// Creates the state of an exchange before its first message.
-    pub(super) fn new(orphan_room: OrphanRoom) -> Self {
+    pub(super) fn new(orphan_room: OrphanBudget) -> Self {
         Self { orphan_room, ..Self::default() }
     }
 
@@ -429,7 +429,7 @@ mod tests {
     #[test]
     fn orphaned_changes_count_against_the_link_and_formation_budgets() {
         let changes = large_changes(4);
-        let formation = OrphanRoom::default();
+        let formation = OrphanBudget::default();
         let mut links: Vec<Exchange> =
             (0..5).map(|_| Exchange::new(formation.of_another_link())).collect();
         for exchange in &mut links {

@@ -10,11 +10,11 @@ use peat_gateway_state::space::ReadError;
 
 use super::exchange::{Announcement, Exchange};
 use super::versions::{OVERTAKING_MAX, Origin, Transport, VersionError};
-use super::{Answer, LinkId, LinkState, Observation};
-use crate::answer::Urgency;
+use super::{LinkId, LinkState, Observation, SyncReply};
 use crate::document::chunks;
 use crate::document::replica::{AbsorbError, Replica, causal_order};
 use crate::journal::Journal;
+use crate::reply::Urgency;
 
 /// Maximum number of document exchanges per link. At the limit, the link's exchanges are cleared, which makes
 /// the filters in the next replies larger.
@@ -70,7 +70,7 @@ impl<J: Journal> Observation<J> {
         let payload = exchange.question(&replica).encode().into();
         self.put_exchange(link, &document, exchange);
         let urgency = Urgency::Now;
-        let answer = Answer { link, document: document.clone(), payload, urgency };
+        let answer = SyncReply { link, document: document.clone(), payload, urgency };
         self.answer_when_committed(replica.newest_ticket, answer);
         let expects_response = !replica.is_deleted();
         self.replicas.put(document, replica, self.committed);
@@ -181,7 +181,7 @@ impl<J: Journal> Observation<J> {
         if let Some(message) = answer {
             let urgency = if is_owed { Urgency::Now } else { Urgency::Courtesy };
             let payload = message.encode().into();
-            let answer = Answer { link, document: document.clone(), payload, urgency };
+            let answer = SyncReply { link, document: document.clone(), payload, urgency };
             self.answer_when_committed(replica.newest_ticket, answer);
         }
         Ok(true)

@@ -13,7 +13,7 @@ const HELD_MAX: usize = 10_000;
 
 /// The documents on hold, each with the time of its next retry.
 #[derive(Default)]
-pub(super) struct Held(HashMap<DocumentKey, Hold>);
+pub(super) struct HeldDocuments(HashMap<DocumentKey, Hold>);
 
 #[derive(Clone, Copy)]
 struct Hold {
@@ -23,7 +23,7 @@ struct Hold {
     is_missed: bool,
 }
 
-impl Held {
+impl HeldDocuments {
     /// Whether a document is on hold.
     pub(super) fn contains(&self, document: &DocumentKey, now: Instant) -> bool {
         self.0.get(document).is_some_and(|hold| now < hold.until)
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn document_is_retried_once_per_hold_with_backoff() {
-        let (mut held, key) = (Held::default(), DocumentKey::from_trusted("docs:1"));
+        let (mut held, key) = (HeldDocuments::default(), DocumentKey::from_trusted("docs:1"));
         let mut now = Instant::now();
         assert!(held.hold(&key, now));
         for pause in [HELD_FOR, HELD_FOR * 2, HELD_FOR * 4] {

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
 
 use super::versions::Transport;
-use crate::answer::LinkId;
 use crate::document::rule::Position;
+use crate::reply::LinkId;
 
 /// Maximum number of holdings per formation, about 20 MiB. At the limit, all are cleared.
 const HOLDINGS_MAX: usize = 100_000;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use peat_gateway_state::ids::DocumentKey;
 
-use crate::answer::LinkId;
+use crate::reply::LinkId;
 
 /// Minimum size of a snapshot that may be deferred. Smaller ones are decoded immediately. With released
 /// peat-mesh versions, a document reaches this size after about 200 changes.
@@ -22,21 +22,21 @@ const REST_FACTOR: u32 = 3;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The deferred snapshots, with the links that sent them.
-pub(super) struct Latest {
+pub(super) struct DeferredSnapshots {
     waiting: HashMap<(DocumentKey, LinkId), Bytes>,
     order: VecDeque<(DocumentKey, LinkId)>,
     bytes: usize,
     rests_until: Instant,
 }
 
-impl Default for Latest {
+impl Default for DeferredSnapshots {
     fn default() -> Self {
         let (waiting, order) = (HashMap::new(), VecDeque::new());
         Self { waiting, order, bytes: 0, rests_until: Instant::now() }
     }
 }
 
-impl Latest {
+impl DeferredSnapshots {
     /// Returns the snapshot if it should be read now; otherwise defers it, replacing an older one.
     pub(super) fn offer(
         &mut self,
@@ -103,7 +103,8 @@ mod tests {
 
     #[test]
     fn only_the_newest_deferred_snapshot_is_decoded() {
-        let (mut latest, now) = (Latest::default(), Instant::now() + Duration::from_secs(1));
+        let (mut latest, now) =
+            (DeferredSnapshots::default(), Instant::now() + Duration::from_secs(1));
         let key = |name: &str| DocumentKey::from_trusted(format!("platforms:{name}"));
         assert!(latest.offer(1, &key("a"), state(1), now).is_some(), "nothing was read before");
         latest.has_read(Duration::from_millis(10), now);
@@ -121,7 +122,7 @@ mod tests {
 
     #[test]
     fn snapshot_over_the_buffer_limit_is_decoded_immediately() {
-        let (mut latest, now) = (Latest::default(), Instant::now());
+        let (mut latest, now) = (DeferredSnapshots::default(), Instant::now());
         latest.has_read(Duration::from_secs(9), now);
         let large = Bytes::from(vec![0; WAITING_BYTES_MAX]);
         let key = DocumentKey::from_trusted("platforms:a".to_owned());

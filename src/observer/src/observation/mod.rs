@@ -15,12 +15,12 @@ mod held;
 mod holdings;
 mod latest;
 mod nesting;
+mod pending_replies;
 mod recheck;
-mod refusals;
+mod rejections;
 mod replicas;
 mod snapshots;
 pub(super) mod versions;
-mod waiting;
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -31,25 +31,25 @@ use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{EventKind, event_id};
 use peat_gateway_state::space::ReadError;
 
-use crate::answer::{Answer, LinkId};
 use crate::document::chunks;
 use crate::document::event;
 use crate::document::replica::Replica;
 use crate::document::rule::Position;
+use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::journal::pipeline::{Item, pieces};
 use crate::metrics::Metrics;
-use crate::sighting::Sighting;
+use crate::reply::{LinkId, SyncReply};
 #[cfg(test)]
 pub(crate) use exchange::UNKNOWN_CHANGE;
-use exchange::{Exchange, OrphanRoom};
-use held::Held;
+use exchange::{Exchange, OrphanBudget};
+use held::HeldDocuments;
 use holdings::Holdings;
-use latest::Latest;
+use latest::DeferredSnapshots;
+use pending_replies::PendingReplies;
 use recheck::Rechecks;
 use replicas::Replicas;
 use versions::{Origin, Transport, VersionError};
-use waiting::Waiting;
 
 /// Maximum number of items waiting for the pipeline. At the limit, no frames are read from the links.
 const ITEMS_LEFT_MAX: usize = 256;
@@ -71,9 +71,9 @@ pub(crate) struct Observation<J> {
     metrics: Metrics,
     replicas: Replicas,
     links: HashMap<LinkId, LinkState>,
-    orphan_room: OrphanRoom,
-    waiting: Waiting,
-    held: Held,
+    orphan_room: OrphanBudget,
+    waiting: PendingReplies,
+    held: HeldDocuments,
     newest_ticket: u64,
     committed: u64,
     /// Input pauses until this ticket is committed, because a dropped replica held uncommitted
@@ -81,9 +81,9 @@ pub(crate) struct Observation<J> {
     settled_first: u64,
     items: VecDeque<Item>,
     items_bytes: usize,
-    answers: Vec<Answer>,
+    answers: Vec<SyncReply>,
     closing: Vec<LinkId>,
-    latest: Latest,
+    latest: DeferredSnapshots,
     holdings: Holdings,
     /// The number of new changes from each link.
     news: HashMap<LinkId, u64>,
@@ -101,8 +101,8 @@ struct LinkState {
     rechecks: Rechecks,
     malformed: u32,
     /// Documents for which the device sent input that was rejected.
-    refused: Held,
-    orphan_room: OrphanRoom,
+    refused: HeldDocuments,
+    orphan_room: OrphanBudget,
 }
 
 impl<J: Journal> Observation<J> {
@@ -115,9 +115,9 @@ impl<J: Journal> Observation<J> {
             metrics,
             replicas: Replicas::default(),
             links: HashMap::new(),
-            orphan_room: OrphanRoom::default(),
-            waiting: Waiting::default(),
-            held: Held::default(),
+            orphan_room: OrphanBudget::default(),
+            waiting: PendingReplies::default(),
+            held: HeldDocuments::default(),
             newest_ticket: 0,
             committed: 0,
             settled_first: 0,
@@ -125,7 +125,7 @@ impl<J: Journal> Observation<J> {
             items_bytes: 0,
             answers: Vec::new(),
             closing: Vec::new(),
-            latest: Latest::default(),
+            latest: DeferredSnapshots::default(),
             holdings: Holdings::default(),
             news: HashMap::new(),
         }
@@ -141,7 +141,7 @@ impl<J: Journal> Observation<J> {
             known: None,
             rechecks: Rechecks::default(),
             malformed: 0,
-            refused: Held::default(),
+            refused: HeldDocuments::default(),
             orphan_room: self.orphan_room.of_another_link(),
         };
         self.links.insert(link, state);
@@ -166,7 +166,7 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn take(
         &mut self,
         link: LinkId,
-        sighting: Sighting,
+        sighting: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
         let document = match sighting.key().map(DocumentKey::parse) {
@@ -178,35 +178,37 @@ impl<J: Journal> Observation<J> {
         };
         let Some(state) = self.links.get_mut(&link) else { return Ok(()) };
         match sighting {
-            Sighting::Tombstone { .. } => state.rechecks.note_deleted(&document),
+            DocumentMessage::Tombstone { .. } => state.rechecks.note_deleted(&document),
             _ => state.rechecks.note_present(&document),
         }
         let is_held = state.refused.contains(&document, now) || self.held.contains(&document, now);
         // Tombstones are still accepted: deletion fixes a held document, and a device announces it only once.
-        if is_held && !matches!(sighting, Sighting::Tombstone { .. }) {
+        if is_held && !matches!(sighting, DocumentMessage::Tombstone { .. }) {
             return Ok(());
         }
         let device = state.peer;
-        if let Sighting::Snapshot { is_listed, .. } | Sighting::Sync { is_listed, .. } = sighting {
+        if let DocumentMessage::Snapshot { is_listed, .. }
+        | DocumentMessage::Sync { is_listed, .. } = sighting
+        {
             let is_live = !is_listed && now >= state.connected_at + BACKLOG_PERIOD;
             let holding = self.holdings.mention(&document, (device, link), is_live);
-            if matches!(sighting, Sighting::Snapshot { .. }) {
+            if matches!(sighting, DocumentMessage::Snapshot { .. }) {
                 holding.transport = Transport::Snapshot;
             }
         }
         let sighting = match sighting {
-            Sighting::Snapshot { key, payload, is_listed } => {
+            DocumentMessage::Snapshot { key, payload, is_listed } => {
                 if self.is_current(&document, &payload)? {
                     self.holdings.of(&document, device).settle(Position::Current);
                     self.metrics.snapshots_known.inc();
                     return Ok(());
                 }
                 match self.latest.offer(link, &document, payload, now) {
-                    Some(payload) => Sighting::Snapshot { key, payload, is_listed },
+                    Some(payload) => DocumentMessage::Snapshot { key, payload, is_listed },
                     None => return Ok(()),
                 }
             }
-            Sighting::Sync { .. } => {
+            DocumentMessage::Sync { .. } => {
                 if !EXPIRING.contains(&document.collection()) {
                     state.known = Some(document.clone());
                 }
@@ -214,7 +216,7 @@ impl<J: Journal> Observation<J> {
             }
             // Devices resend all their tombstones. Loading a replica for each would evict the replicas of
             // live documents.
-            Sighting::Tombstone { ref payload, .. } => {
+            DocumentMessage::Tombstone { ref payload, .. } => {
                 let hash = event::tombstone_hash(payload);
                 let id = event_id(&self.org, &self.app, &document, EventKind::Tombstone, &hash);
                 if self.journal.knows_event(&self.org, &self.app, &id)? {
@@ -222,7 +224,7 @@ impl<J: Journal> Observation<J> {
                 }
                 sighting
             }
-            Sighting::Malformed(_) => sighting,
+            DocumentMessage::Malformed(_) => sighting,
         };
         self.take_about(link, &document, sighting, now)
     }
@@ -232,7 +234,7 @@ impl<J: Journal> Observation<J> {
         &mut self,
         link: LinkId,
         document: &DocumentKey,
-        sighting: Sighting,
+        sighting: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
         let Some(replica) = self.replica(document, now)? else { return Ok(()) };
@@ -320,7 +322,7 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Takes the replies that are ready to send.
-    pub(crate) fn take_answers(&mut self) -> Vec<Answer> {
+    pub(crate) fn take_answers(&mut self) -> Vec<SyncReply> {
         std::mem::take(&mut self.answers)
     }
 
@@ -350,7 +352,7 @@ impl<J: Journal> Observation<J> {
         link: LinkId,
         document: &DocumentKey,
         mut replica: Replica,
-        sighting: Sighting,
+        sighting: DocumentMessage,
         now: Instant,
     ) -> Result<Option<Replica>, ReadError> {
         let Some(device) = self.links.get(&link).map(|state| state.peer) else {
@@ -358,7 +360,7 @@ impl<J: Journal> Observation<J> {
         };
         let origin = |transport| Origin { link, device, document, transport, now };
         let is_kept = match sighting {
-            Sighting::Tombstone { deleted_by, payload, .. } => {
+            DocumentMessage::Tombstone { deleted_by, payload, .. } => {
                 let hash = event::tombstone_hash(&payload);
                 if self.is_new(document, EventKind::Tombstone, hash, &mut replica)? {
                     replica.delete();
@@ -369,15 +371,15 @@ impl<J: Journal> Observation<J> {
                 }
                 Ok(true)
             }
-            Sighting::Snapshot { payload, .. } => self
+            DocumentMessage::Snapshot { payload, .. } => self
                 .take_snapshot(origin(Transport::Snapshot), &mut replica, &payload)
                 .map(|()| true),
-            Sighting::Sync { payload, is_listed, .. } => {
+            DocumentMessage::Sync { payload, is_listed, .. } => {
                 self.complete(document, &mut replica)?;
                 let transport = self.holdings.of(document, device).transport;
                 self.take_sync(origin(transport), &mut replica, &payload, is_listed)
             }
-            Sighting::Malformed(_) => Ok(true),
+            DocumentMessage::Malformed(_) => Ok(true),
         };
         match is_kept {
             Ok(is_kept) => Ok(is_kept.then_some(replica)),
@@ -390,7 +392,7 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Sends a reply immediately, or holds it until `ticket` is committed.
-    fn answer_when_committed(&mut self, ticket: u64, answer: Answer) {
+    fn answer_when_committed(&mut self, ticket: u64, answer: SyncReply) {
         if ticket <= self.committed {
             self.answers.push(answer);
         } else {

@@ -10,8 +10,8 @@ use super::latest::LARGE_BYTES;
 use super::versions::{Origin, VersionError};
 use crate::document::replica::Replica;
 use crate::document::{chunks, event};
+use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
-use crate::sighting::Sighting;
 
 impl<J: Journal> Observation<J> {
     /// Returns when the next deferred snapshot may be read; `None` if there is none.
@@ -28,7 +28,7 @@ impl<J: Journal> Observation<J> {
             && let Some((link, document, payload)) = self.latest.take()
         {
             let key = document.as_str().to_owned();
-            let sighting = Sighting::Snapshot { key, payload, is_listed: false };
+            let sighting = DocumentMessage::Snapshot { key, payload, is_listed: false };
             self.take_about(link, &document, sighting, now)?;
         }
         Ok(())

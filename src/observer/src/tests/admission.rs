@@ -25,12 +25,12 @@ use peat_gateway_state::record::{self, EnrollmentPolicy};
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use crate::link::admission::Desk;
+use crate::link::admission::EnrollmentHandler;
 
 /// A gateway with one formation.
 struct Gateway {
     service: Service,
-    desk: Desk,
+    desk: EnrollmentHandler,
 }
 
 fn call() -> Call {
@@ -68,7 +68,7 @@ impl Gateway {
             enrollment: None,
         };
         let formation = service.create_formation(&call(), "acme", new).await.unwrap().value;
-        let desk = Desk {
+        let desk = EnrollmentHandler {
             service: service.clone(),
             org: formation.org_id,
             app: formation.app_id,

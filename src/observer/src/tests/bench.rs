@@ -13,12 +13,12 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::fake_journal::FakeJournal;
-use crate::answer::LinkId;
+use crate::document_message::DocumentMessage;
 use crate::journal::pipeline::{self, Job, Notice};
-use crate::journal::proposer::{Broken, Proposer};
+use crate::journal::proposer::{Proposer, RestartRequired};
 use crate::metrics::Metrics;
 use crate::observation::Observation;
-use crate::sighting::Sighting;
+use crate::reply::LinkId;
 
 /// The first link's number.
 pub(super) const LINK: LinkId = 1;
@@ -32,7 +32,7 @@ pub(super) struct Bench {
     jobs: mpsc::Sender<Job>,
     notices: mpsc::Sender<Notice>,
     pub notices_in: mpsc::Receiver<Notice>,
-    pub pipeline: JoinHandle<Result<(), Broken>>,
+    pub pipeline: JoinHandle<Result<(), RestartRequired>>,
     pub proposer: Proposer<FakeJournal>,
 }
 
@@ -76,8 +76,11 @@ impl Bench {
 
     /// Passes a link's sync message to the observation.
     pub(super) fn say(&mut self, link: LinkId, key: &str, message: Message) {
-        let sighting =
-            Sighting::Sync { key: key.into(), payload: message.encode().into(), is_listed: false };
+        let sighting = DocumentMessage::Sync {
+            key: key.into(),
+            payload: message.encode().into(),
+            is_listed: false,
+        };
         self.observation.take(link, sighting, Instant::now()).unwrap();
     }
 

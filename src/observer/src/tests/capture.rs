@@ -17,10 +17,10 @@ use serde::Deserialize;
 use super::bench::device;
 use super::fake_journal::FakeJournal;
 use crate::document::replica::materialize;
+use crate::document_message::{DocumentMessage, sightings};
 use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::observation::Observation;
-use crate::sighting::{Sighting, sightings};
 
 const LINK: u64 = 1;
 const CAPTURES: &[(&str, &str)] = &[
@@ -66,25 +66,25 @@ struct Stock {
 }
 
 impl Stock {
-    fn take(&mut self, sighting: &Sighting) {
+    fn take(&mut self, sighting: &DocumentMessage) {
         match sighting {
-            Sighting::Sync { key, payload, .. } if !self.deleted.contains(key) => {
+            DocumentMessage::Sync { key, payload, .. } if !self.deleted.contains(key) => {
                 let (document, state) = self.documents.entry(key.clone()).or_default();
                 let message = Message::decode(payload).unwrap();
                 document.receive_sync_message(state, message).unwrap();
             }
-            Sighting::Snapshot { key, payload, is_listed: false }
+            DocumentMessage::Snapshot { key, payload, is_listed: false }
                 if !self.deleted.contains(key) =>
             {
                 let (document, _) = self.documents.entry(key.clone()).or_default();
                 document.merge(&mut Automerge::load(payload).unwrap()).unwrap();
             }
-            Sighting::Tombstone { key, payload, .. } => {
+            DocumentMessage::Tombstone { key, payload, .. } => {
                 assert_eq!(Tombstone::decode(payload).unwrap().document_key(), *key);
                 self.documents.remove(key);
                 self.deleted.insert(key.clone());
             }
-            Sighting::Malformed(reason) => panic!("a recorded frame is malformed: {reason}"),
+            DocumentMessage::Malformed(reason) => panic!("a recorded frame is malformed: {reason}"),
             _ => {}
         }
     }

@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use super::bench::{Bench, LINK, PATIENCE, app, device, key, written};
 use super::fake_journal::Mode;
 use crate::document::replica::materialize;
+use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::journal::compaction;
 use crate::journal::pipeline::Notice;
-use crate::sighting::Sighting;
 
 #[tokio::test]
 async fn no_reply_is_sent_while_the_commit_is_pending() {
@@ -44,7 +44,7 @@ async fn reply_waits_for_changes_from_other_links_to_commit() {
     document.set_actor(ActorId::random());
     let announcement = document.generate_sync_message(&mut State::new()).unwrap();
     let payload = announcement.encode().into();
-    let sighting = Sighting::Sync { key: "docs:a".into(), payload, is_listed: false };
+    let sighting = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: false };
     bench.observation.take(2, sighting, Instant::now()).unwrap();
     assert!(bench.answered().is_empty());
     bench.journal.set_mode(Mode::Decides);
@@ -147,7 +147,7 @@ async fn a_replica_that_diverged_is_rebuilt_and_its_links_close() {
 async fn malformed_frames_are_counted_and_eventually_close_the_link() {
     let mut bench = Bench::new();
     for _ in 0..100 {
-        let sighting = Sighting::Sync {
+        let sighting = DocumentMessage::Sync {
             key: "docs:a".into(),
             payload: vec![1, 2, 3].into(),
             is_listed: false,
@@ -155,8 +155,11 @@ async fn malformed_frames_are_counted_and_eventually_close_the_link() {
         bench.observation.take(LINK, sighting, Instant::now()).unwrap();
     }
     assert!(bench.observation.take_closing().is_empty());
-    let sighting =
-        Sighting::Snapshot { key: "docs:a".into(), payload: vec![4].into(), is_listed: false };
+    let sighting = DocumentMessage::Snapshot {
+        key: "docs:a".into(),
+        payload: vec![4].into(),
+        is_listed: false,
+    };
     bench.observation.take(LINK, sighting, Instant::now()).unwrap();
     assert_eq!(bench.observation.take_closing(), [LINK]);
     assert_eq!(bench.proposer.metrics.frames_malformed.get(), 101);
@@ -165,7 +168,7 @@ async fn malformed_frames_are_counted_and_eventually_close_the_link() {
 #[tokio::test]
 async fn deleted_history_ignores_late_changes_and_its_tombstone_is_journaled_once() {
     let mut bench = Bench::new();
-    let tombstone = || Sighting::Tombstone {
+    let tombstone = || DocumentMessage::Tombstone {
         key: "docs:a".into(),
         deleted_by: "node-a".into(),
         payload: b"tombstone".as_slice().into(),

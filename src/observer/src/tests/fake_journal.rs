@@ -21,7 +21,7 @@ use crate::document::event;
 use crate::document::replica::materialize;
 use crate::document::stored::StoredDocument;
 use crate::journal::Journal;
-use crate::journal::standing::Standing;
+use crate::journal::admission_status::AdmissionStatus;
 
 /// The formation secret of every formation.
 pub(super) const SECRET: [u8; 32] = [7; 32];
@@ -254,9 +254,9 @@ impl Journal for FakeJournal {
         _: &PublicKey,
         key: &PublicKey,
         _: bool,
-    ) -> Result<Standing, ReadError> {
+    ) -> Result<AdmissionStatus, ReadError> {
         let revoked = self.stored.lock().unwrap().revoked.contains(key);
-        Ok(if revoked { Standing::Revoked } else { Standing::Admitted })
+        Ok(if revoked { AdmissionStatus::Revoked } else { AdmissionStatus::Admitted })
     }
 
     fn revocations(

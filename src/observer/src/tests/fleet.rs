@@ -18,14 +18,14 @@ use serde_json::Value;
 
 use super::bench::{app, device, key};
 use super::fake_journal::FakeJournal;
-use crate::answer::LinkId;
 use crate::document::replica::materialize;
 use crate::document::stored::StoredDocument;
+use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::observation::Observation;
 use crate::observation::versions::Transport;
-use crate::sighting::Sighting;
+use crate::reply::LinkId;
 
 const KEY: &str = "cells:alpha";
 /// Number of messages after which an exchange must have ended.
@@ -115,7 +115,7 @@ impl Fleet {
         let payload = self.counter.to_be_bytes().to_vec().into();
         self.deliver(
             link,
-            Sighting::Tombstone { key: KEY.into(), deleted_by: "a".into(), payload },
+            DocumentMessage::Tombstone { key: KEY.into(), deleted_by: "a".into(), payload },
         );
     }
 
@@ -173,11 +173,11 @@ impl Fleet {
         let (link, key) = (*link, KEY.to_owned());
         let sighting = match self.transport {
             Transport::Snapshot => {
-                Sighting::Snapshot { key, payload: document.save().into(), is_listed }
+                DocumentMessage::Snapshot { key, payload: document.save().into(), is_listed }
             }
             Transport::Sync => {
                 let payload = document.generate_sync_message(sync).unwrap().encode().into();
-                Sighting::Sync { key, payload, is_listed }
+                DocumentMessage::Sync { key, payload, is_listed }
             }
         };
         let responses = self.deliver(link, sighting);
@@ -195,7 +195,7 @@ impl Fleet {
             document.receive_sync_message(sync, Message::decode(&payload).unwrap()).unwrap();
             if let Some(message) = document.generate_sync_message(sync) {
                 let (link, payload) = (*link, message.encode().into());
-                let sighting = Sighting::Sync { key: KEY.into(), payload, is_listed: false };
+                let sighting = DocumentMessage::Sync { key: KEY.into(), payload, is_listed: false };
                 to_device.extend(self.deliver(link, sighting));
             }
         }
@@ -203,7 +203,7 @@ impl Fleet {
     }
 
     /// Passes a message to the observer, commits its events, and returns its responses.
-    fn deliver(&mut self, link: LinkId, sighting: Sighting) -> VecDeque<bytes::Bytes> {
+    fn deliver(&mut self, link: LinkId, sighting: DocumentMessage) -> VecDeque<bytes::Bytes> {
         self.observation.take(link, sighting, self.now).unwrap();
         while let Some(item) = self.observation.next_item() {
             let events = item.events.into_iter().map(SequencedEvent::Inline).collect();

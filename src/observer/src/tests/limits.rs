@@ -10,9 +10,9 @@ use peat_gateway_mesh::frame::{Frame, FrameKind};
 use tokio::sync::Semaphore;
 
 use super::bench::{Bench, LINK, app, device, everything, key, written};
+use crate::document_message::DocumentMessage;
 use crate::formation::observe;
 use crate::link::connection::Arrival;
-use crate::sighting::Sighting;
 
 /// Builds a document whose second change has patches too large for the journal, because each has a long key.
 fn outgrown() -> (Automerge, Automerge) {
@@ -54,7 +54,7 @@ async fn change_with_oversized_patches_is_rejected_and_other_devices_keep_syncin
 async fn document_on_hold_can_be_deleted() {
     let mut bench = Bench::new();
     bench.push("docs:a", &outgrown().1);
-    let tombstone = Sighting::Tombstone {
+    let tombstone = DocumentMessage::Tombstone {
         key: "docs:a".into(),
         deleted_by: "node-a".into(),
         payload: b"tombstone".as_slice().into(),

@@ -28,9 +28,9 @@ use super::fake_journal::{FakeJournal, SECRET};
 use crate::document::replica::materialize;
 use crate::journal::Journal;
 use crate::journal::proposer::Proposer;
+use crate::link::peer_errors::Troubles;
 use crate::link::peers::Peers;
 use crate::link::ports::Ports;
-use crate::link::troubles::Troubles;
 use crate::metrics::Metrics;
 use crate::organization::Organization;
 

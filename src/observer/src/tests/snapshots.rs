@@ -9,7 +9,7 @@ use peat_gateway_state::command::EventBody;
 use peat_gateway_state::record::EventKind;
 
 use super::bench::{Bench, LINK, app, key, written};
-use crate::sighting::Sighting;
+use crate::document_message::DocumentMessage;
 
 const KEY: &str = "platforms:unit-1";
 
@@ -21,7 +21,7 @@ fn change(document: &mut Automerge, value: i64) {
 
 fn show(bench: &mut Bench, payload: Vec<u8>) {
     let sighting =
-        Sighting::Snapshot { key: KEY.into(), payload: payload.into(), is_listed: false };
+        DocumentMessage::Snapshot { key: KEY.into(), payload: payload.into(), is_listed: false };
     bench.observation.take(LINK, sighting, Instant::now()).unwrap();
 }
 
@@ -87,7 +87,7 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
     let document = written(3);
     show(&mut bench, document.save());
     journal(&mut bench).await;
-    let tombstone = Sighting::Tombstone {
+    let tombstone = DocumentMessage::Tombstone {
         key: KEY.into(),
         deleted_by: "node-b".into(),
         payload: b"tombstone".as_slice().into(),
@@ -146,7 +146,8 @@ async fn json_stored_in_one_field_is_unwrapped_for_sinks() {
 async fn known_tombstone_does_not_load_a_replica() {
     let mut bench = Bench::new();
     let payload = b"tombstone".as_slice().into();
-    let tombstone = Sighting::Tombstone { key: KEY.into(), deleted_by: "node-b".into(), payload };
+    let tombstone =
+        DocumentMessage::Tombstone { key: KEY.into(), deleted_by: "node-b".into(), payload };
     bench.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
     journal(&mut bench).await;
     let mut next = Bench::over(bench.journal.clone());

@@ -14,13 +14,13 @@ use prometheus::Registry;
 
 use super::bench::device;
 use super::fake_journal::FakeJournal;
-use crate::answer::Answer;
 use crate::document::chunks;
 use crate::document::replica::materialize;
+use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::observation::{Observation, UNKNOWN_CHANGE};
-use crate::sighting::Sighting;
+use crate::reply::SyncReply;
 
 const SEEDS: u64 = 300;
 /// Maximum number of messages for a few devices to finish syncing one document.
@@ -221,7 +221,7 @@ impl World {
                 let payload = Bytes::from(message.encode());
                 let key = self.document.to_string();
                 self.observation
-                    .take(link, Sighting::Sync { key, payload, is_listed: false }, self.now)
+                    .take(link, DocumentMessage::Sync { key, payload, is_listed: false }, self.now)
                     .unwrap();
             }
         } else if let Some((node, link, message)) = self.to_node.pop_front()
@@ -233,7 +233,7 @@ impl World {
             state.document.receive_sync_message(&mut state.state, message).unwrap();
             self.speak(node);
         }
-        for Answer { link, payload, .. } in self.observation.take_answers() {
+        for SyncReply { link, payload, .. } in self.observation.take_answers() {
             let Some(node) = self.nodes.iter().position(|node| node.link == link) else { continue };
             if self.random.below(100) >= self.loss_percent {
                 let message = Message::decode(&payload).unwrap();
@@ -439,7 +439,7 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot(
     rebased
         .transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "only", "latest"))
         .unwrap();
-    let snapshot = || Sighting::Snapshot {
+    let snapshot = || DocumentMessage::Snapshot {
         key: "docs:one".into(),
         payload: rebased.save().into(),
         is_listed: false,
@@ -468,8 +468,11 @@ fn requests_without_progress_stop_and_resume_after_a_delay() {
     let payload = Bytes::from(announcement.encode());
     let mut answers = 0;
     let mut say = |world: &mut World| {
-        let sighting =
-            Sighting::Sync { key: "docs:one".into(), payload: payload.clone(), is_listed: false };
+        let sighting = DocumentMessage::Sync {
+            key: "docs:one".into(),
+            payload: payload.clone(),
+            is_listed: false,
+        };
         world.observation.take(link, sighting, world.now).unwrap();
         answers += world.observation.take_answers().len();
         answers

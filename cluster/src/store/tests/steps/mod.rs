@@ -43,7 +43,7 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
     let rounds = number("PEAT_TEST_STEP_ROUNDS").unwrap_or(ROUNDS);
     eprintln!("seed {seed}; repeat with PEAT_TEST_SEED={seed}");
     let mut random = Random::new(seed);
-    let truth = Truth::make().await;
+    let truth = ReferenceLog::make().await;
 
     // A first run without a kill counts how often each step is reached.
     let directory = in_memory();
@@ -100,13 +100,13 @@ fn in_memory() -> tempfile::TempDir {
 }
 
 /// The reference log, and the state after each of its entries.
-struct Truth {
+struct ReferenceLog {
     /// The state's hash by applied index; index 0 is the empty state.
     hashes: Vec<Hash32>,
     snapshots: tempfile::TempDir,
 }
 
-impl Truth {
+impl ReferenceLog {
     async fn make() -> Self {
         let (directory, snapshots) = (in_memory(), in_memory());
         let store = open(directory.path());

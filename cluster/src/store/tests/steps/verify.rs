@@ -9,7 +9,7 @@ use openraft::storage::RaftLogStorage;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Family, Space};
 
-use super::{Ledger, Truth, is_true};
+use super::{Ledger, ReferenceLog, is_true};
 use crate::store::Store;
 use crate::store::layout::{Db, database_options, generation_of};
 use crate::store::tests::{CLUSTER, open, snapshot};
@@ -18,7 +18,7 @@ use crate::store::tests::{CLUSTER, open, snapshot};
 const NAMES: [&str; 6] = ["FORMAT", "LOCK", "db", "log", "snapshots", "synced"];
 
 /// Checks every acknowledgment in the ledger, and that the state matches a prefix of the log.
-pub(super) async fn all(data: &Path, ledger: &Ledger, truth: &Truth) {
+pub(super) async fn all(data: &Path, ledger: &Ledger, truth: &ReferenceLog) {
     let store = open(data);
     let identity = store.identity();
     assert!(ledger.node.is_none_or(|node| node == identity.node_id), "the node ID changed");
@@ -58,7 +58,7 @@ async fn log_and_vote(store: &Store, ledger: &Ledger) {
     assert!(vote >= ledger.vote, "found vote {vote}: {ledger:?}");
 }
 
-fn state(store: &Store, ledger: &Ledger, truth: &Truth) {
+fn state(store: &Store, ledger: &Ledger, truth: &ReferenceLog) {
     let (applied, hash) = store.state_hash();
     assert!(applied >= ledger.opened_at.max(ledger.installed), "applied {applied}: {ledger:?}");
     assert_eq!(hash, truth.hashes[applied as usize], "not the state at {applied}: {ledger:?}");

@@ -1,14 +1,18 @@
 //! Creating, rotating and deleting API tokens.
 
 use super::{rows, sessions};
-use crate::apply::work::{Decided, Work, check_revision, refuse};
+use crate::apply::work::{ApplyContext, Decided, check_revision, refuse};
 use crate::command::{Actor, CreateApiToken, RotateApiToken};
 use crate::ids::ScopedId;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 use crate::record::{API_TOKENS_MAX, ApiToken, TimedHash};
 
-pub(super) fn create(work: &mut Work<'_>, actor: &Actor, command: CreateApiToken) -> Decided {
+pub(super) fn create(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    command: CreateApiToken,
+) -> Decided {
     let CreateApiToken { id, name, grant, networks, secret_hash, valid_for_ms } = command;
     let id = ScopedId { org: grant.org_id.clone(), id };
     rows::check_grant(work, &grant, None, &name)?;
@@ -31,7 +35,11 @@ pub(super) fn create(work: &mut Work<'_>, actor: &Actor, command: CreateApiToken
     )
 }
 
-pub(super) fn rotate(work: &mut Work<'_>, actor: &Actor, command: &RotateApiToken) -> Decided {
+pub(super) fn rotate(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    command: &RotateApiToken,
+) -> Decided {
     let token: ApiToken = rows::existing(work, &command.id)?;
     check_revision(command.expected_revision, token.stamp.revision)?;
     let now = work.entry.now;
@@ -44,18 +52,18 @@ pub(super) fn rotate(work: &mut Work<'_>, actor: &Actor, command: &RotateApiToke
     store(work, ApiToken { secret, previous, stamp, ..token })
 }
 
-pub(super) fn note_use(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+pub(super) fn note_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let token = ApiToken { last_used_at: Some(work.entry.now), ..rows::existing(work, id)? };
     store(work, token)
 }
 
-pub(super) fn delete(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+pub(super) fn delete(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let token: ApiToken = rows::existing(work, id)?;
     sessions::end_all_of(work, id.org.as_ref(), &token.principal())?;
     rows::delete::<ApiToken>(work, id)
 }
 
-fn store(work: &mut Work<'_>, token: ApiToken) -> Decided {
+fn store(work: &mut ApplyContext<'_>, token: ApiToken) -> Decided {
     rows::put(work, &token.id, &token)?;
     Ok(Outcome::ApiToken(Box::new(token)))
 }

@@ -2,7 +2,7 @@
 //! use an approval twice.
 
 use super::rows;
-use crate::apply::work::{Decided, Work, found, refuse};
+use crate::apply::work::{ApplyContext, Decided, found, refuse};
 use crate::command::{Actor, Command};
 use crate::ids::{OrgId, ScopedId};
 use crate::outcome::{Outcome, RefusalKind, code};
@@ -13,7 +13,7 @@ use crate::{keys, query};
 /// Consumes the actor's approval for a command that requires two people, or rejects the command if there
 /// is none.
 pub(in crate::apply) fn spend_approval(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     actor: &Actor,
     command: &Command,
 ) -> Decided<()> {
@@ -31,7 +31,7 @@ pub(in crate::apply) fn spend_approval(
     spend(work, actor, org, &act)
 }
 
-fn spend(work: &mut Work<'_>, actor: &Actor, org: &OrgId, act: &GuardedAct) -> Decided<()> {
+fn spend(work: &mut ApplyContext<'_>, actor: &Actor, org: &OrgId, act: &GuardedAct) -> Decided<()> {
     if !query::has_two_person_rule(&work.rows, org)? {
         return Ok(());
     }
@@ -52,7 +52,12 @@ fn spend(work: &mut Work<'_>, actor: &Actor, org: &OrgId, act: &GuardedAct) -> D
     rows::delete::<Approval>(work, &approval.id).map(drop)
 }
 
-pub(super) fn set_rule(work: &mut Work<'_>, actor: &Actor, org: &OrgId, enabled: bool) -> Decided {
+pub(super) fn set_rule(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    org: &OrgId,
+    enabled: bool,
+) -> Decided {
     if enabled {
         work.rows.put(Space::TwoPersonRule, keys::organization(org), Vec::new())?;
     } else {
@@ -63,7 +68,7 @@ pub(super) fn set_rule(work: &mut Work<'_>, actor: &Actor, org: &OrgId, enabled:
 }
 
 pub(super) fn request(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     actor: &Actor,
     id: ScopedId,
     act: GuardedAct,
@@ -86,7 +91,7 @@ pub(super) fn request(
     store(work, Approval { id, act, reason, requested_by, requested_at, approved_by: None })
 }
 
-pub(super) fn approve(work: &mut Work<'_>, actor: &Actor, id: &ScopedId) -> Decided {
+pub(super) fn approve(work: &mut ApplyContext<'_>, actor: &Actor, id: &ScopedId) -> Decided {
     let open = query::scoped::<Approval>(&work.rows, id)?
         .filter(|approval| work.entry.now < approval.expires_at());
     let mut approval = found(open, || format!("open approval '{}'", id.id))?;
@@ -103,7 +108,7 @@ fn without_provider(principal: &str) -> &str {
     principal.rsplit_once(" (").map_or(principal, |(name, _)| name)
 }
 
-fn store(work: &mut Work<'_>, approval: Approval) -> Decided {
+fn store(work: &mut ApplyContext<'_>, approval: Approval) -> Decided {
     rows::put(work, &approval.id, &approval)?;
     Ok(Outcome::Approval(Box::new(approval)))
 }

@@ -1,6 +1,6 @@
 //! Rows with a limited lifetime: sessions and used provider credentials.
 
-use crate::apply::work::{Decided, Work, refuse};
+use crate::apply::work::{ApplyContext, Decided, refuse};
 use crate::codec::Key;
 use crate::ids::Hash32;
 use crate::outcome::{RefusalKind, code};
@@ -12,7 +12,11 @@ const FORGOTTEN_PER_ROW_MAX: usize = 4;
 const REACHED: &[u8] = &[0];
 
 /// Rejects a replayed provider credential, and records a new one as used until `until`.
-pub(in crate::apply) fn use_proof(work: &mut Work<'_>, hash: Hash32, until: u64) -> Decided<()> {
+pub(in crate::apply) fn use_proof(
+    work: &mut ApplyContext<'_>,
+    hash: Hash32,
+    until: u64,
+) -> Decided<()> {
     let key = hash.to_string().into_bytes();
     // An expired credential may already be purged, and a node with a slow clock would still accept it.
     if until <= work.entry.now || work.rows.has(Space::UsedProof, &key)? {
@@ -25,7 +29,12 @@ pub(in crate::apply) fn use_proof(work: &mut Work<'_>, hash: Hash32, until: u64)
 }
 
 /// Schedules a row for deletion after `time`, which is in the future, and purges a few expired rows.
-pub(super) fn forget_at(work: &mut Work<'_>, space: Space, key: &[u8], time: u64) -> Decided<()> {
+pub(super) fn forget_at(
+    work: &mut ApplyContext<'_>,
+    space: Space,
+    key: &[u8],
+    time: u64,
+) -> Decided<()> {
     let reached: u64 = work.rows.record(Space::Expiry, REACHED)?.unwrap_or_default();
     let [start, end] = [reached, work.entry.now].map(u64::to_be_bytes);
     let mut due = Vec::new();

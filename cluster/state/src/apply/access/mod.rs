@@ -16,11 +16,11 @@ pub(super) use roles::end_grants;
 pub(super) use rules::{change_rule, check_voucher, end_rules};
 pub(super) use subject::subject;
 
-use super::work::{Decided, Work};
+use super::work::{ApplyContext, Decided};
 use crate::command::{Actor, ChangeAccess};
 use crate::record::{Approval, Session};
 
-pub(super) fn decide(work: &mut Work<'_>, actor: &Actor, change: ChangeAccess) -> Decided {
+pub(super) fn decide(work: &mut ApplyContext<'_>, actor: &Actor, change: ChangeAccess) -> Decided {
     use ChangeAccess::*;
     if let Some(org) = change.owner() {
         work.parent_organization(org)?;

@@ -1,7 +1,7 @@
 //! Adding, updating and deleting identity providers.
 
 use super::{roles, rows, sessions};
-use crate::apply::work::{Decided, Work, check_revision, refuse};
+use crate::apply::work::{ApplyContext, Decided, check_revision, refuse};
 use crate::command::{Actor, EndProviderSessions, PutProvider};
 use crate::ids::ScopedId;
 use crate::outcome::{Outcome, RefusalKind, code};
@@ -9,7 +9,7 @@ use crate::record::{PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Provider};
 use crate::space::Space;
 use crate::{keys, query};
 
-pub(super) fn put(work: &mut Work<'_>, actor: &Actor, command: PutProvider) -> Decided {
+pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutProvider) -> Decided {
     let PutProvider { name, replaces_revision, enabled, settings, secret, ends_sessions } = command;
     if settings.len() > PROVIDER_SETTINGS_BYTES_MAX {
         let detail = format!(
@@ -44,7 +44,7 @@ pub(super) fn put(work: &mut Work<'_>, actor: &Actor, command: PutProvider) -> D
 }
 
 pub(super) fn delete(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     name: &ScopedId,
     expected_revision: Option<u64>,
 ) -> Decided {
@@ -58,7 +58,7 @@ pub(super) fn delete(
     rows::delete::<Provider>(work, name)
 }
 
-fn end_sessions(work: &mut Work<'_>, name: &ScopedId) -> Decided {
+fn end_sessions(work: &mut ApplyContext<'_>, name: &ScopedId) -> Decided {
     let all = EndProviderSessions {
         provider: name.clone(),
         subject: None,

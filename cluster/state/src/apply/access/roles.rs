@@ -1,7 +1,7 @@
 //! Granting and revoking roles.
 
 use super::{api_tokens, rows};
-use crate::apply::work::{Decided, Work};
+use crate::apply::work::{ApplyContext, Decided};
 use crate::command::Actor;
 use crate::ids::{AppId, OrgId, ScopedId};
 use crate::outcome::Outcome;
@@ -9,7 +9,12 @@ use crate::record::{ApiToken, Approval, BINDINGS_MAX, Grant, Grantee, Provider, 
 use crate::space::Space;
 use crate::{keys, query};
 
-pub(super) fn grant(work: &mut Work<'_>, actor: &Actor, grantee: Grantee, grant: Grant) -> Decided {
+pub(super) fn grant(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    grantee: Grantee,
+    grant: Grant,
+) -> Decided {
     rows::check_grant(work, &grant, Some(&grantee.provider), &grantee.name)?;
     rows::existing::<Provider>(work, &grantee.provider)?;
     let binding = RoleBinding { grantee, grant, stamp: rows::stamp(work, actor) };
@@ -19,7 +24,7 @@ pub(super) fn grant(work: &mut Work<'_>, actor: &Actor, grantee: Grantee, grant:
     Ok(Outcome::RoleBinding(Box::new(binding)))
 }
 
-pub(super) fn withdraw(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+pub(super) fn withdraw(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let binding = rows::existing(work, id)?;
     work.rows.delete(Space::GranteeRole, keys::grantee_role(&binding))?;
     rows::delete::<RoleBinding>(work, id)
@@ -28,7 +33,7 @@ pub(super) fn withdraw(work: &mut Work<'_>, id: &ScopedId) -> Decided {
 /// Deletes the roles, API tokens and approvals of an organization or of one formation, so that a later one
 /// with the same ID doesn't inherit them.
 pub(in crate::apply) fn end_grants(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     org: &OrgId,
     app: Option<&AppId>,
 ) -> Decided<()> {

@@ -2,7 +2,7 @@
 
 use minicbor::Encode;
 
-use crate::apply::work::{Decided, Work, found, refuse};
+use crate::apply::work::{ApplyContext, Decided, found, refuse};
 use crate::command::Actor;
 use crate::ids::ScopedId;
 use crate::keys;
@@ -11,12 +11,16 @@ use crate::query::{self, Scoped};
 use crate::record::{Grant, Stamp};
 use crate::space::Reader;
 
-pub(super) fn existing<T: Scoped>(work: &Work<'_>, id: &ScopedId) -> Decided<T> {
+pub(super) fn existing<T: Scoped>(work: &ApplyContext<'_>, id: &ScopedId) -> Decided<T> {
     found(query::scoped(&work.rows, id)?, || format!("{} '{id}'", T::NOUN))
 }
 
 /// Rejects a new record if its ID is taken or its owner already has `most` such records.
-pub(super) fn check_new<T: Scoped>(work: &Work<'_>, id: &ScopedId, most: usize) -> Decided<()> {
+pub(super) fn check_new<T: Scoped>(
+    work: &ApplyContext<'_>,
+    id: &ScopedId,
+    most: usize,
+) -> Decided<()> {
     if work.rows.has(T::SPACE, &keys::scoped(id))? {
         let detail = format!("the {} '{id}' exists already", T::NOUN);
         return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
@@ -36,7 +40,7 @@ pub(super) fn check_new<T: Scoped>(work: &Work<'_>, id: &ScopedId, most: usize) 
 
 /// Rejects a grant that fails [`Grant::check`], or whose formation doesn't exist.
 pub(super) fn check_grant(
-    work: &Work<'_>,
+    work: &ApplyContext<'_>,
     grant: &Grant,
     provider: Option<&ScopedId>,
     name: &str,
@@ -51,20 +55,20 @@ pub(super) fn check_grant(
 }
 
 pub(super) fn put<T: Scoped + Encode<()>>(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     id: &ScopedId,
     record: &T,
 ) -> Decided<()> {
     Ok(work.rows.put_record(T::SPACE, keys::scoped(id), record)?)
 }
 
-pub(super) fn delete<T: Scoped>(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+pub(super) fn delete<T: Scoped>(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     existing::<T>(work, id)?;
     work.rows.delete(T::SPACE, keys::scoped(id))?;
     Ok(Outcome::Done)
 }
 
-pub(super) fn stamp(work: &Work<'_>, actor: &Actor) -> Stamp {
+pub(super) fn stamp(work: &ApplyContext<'_>, actor: &Actor) -> Stamp {
     Stamp {
         revision: work.entry.index,
         changed_by: actor.principal.clone(),

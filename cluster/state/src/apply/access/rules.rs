@@ -2,7 +2,7 @@
 //! result is still valid.
 
 use super::rows;
-use crate::apply::work::{Decided, Work, check_revision, refuse};
+use crate::apply::work::{ApplyContext, Decided, check_revision, refuse};
 use crate::command::{Actor, ChangeRule, RuleChange, SignedCertificate};
 use crate::ids::{AppId, OrgId, ScopedId};
 use crate::outcome::{Outcome, RefusalKind, code};
@@ -15,7 +15,7 @@ use crate::{keys, query};
 
 /// Creates, replaces or deletes a rule.
 pub(in crate::apply) fn change_rule(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     actor: &Actor,
     command: ChangeRule,
 ) -> Decided {
@@ -42,7 +42,11 @@ pub(in crate::apply) fn change_rule(
 
 /// Deletes the rules of a deleted formation, which must not admit devices to a later formation of
 /// the same ID.
-pub(in crate::apply) fn end_rules(work: &mut Work<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+pub(in crate::apply) fn end_rules(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    app: &AppId,
+) -> Decided<()> {
     for rule in query::rules(&work.rows, org)? {
         if rule.terms.app_id.as_ref() == Some(app) {
             rows::delete::<AdmissionRule>(work, &rule.id)?;
@@ -55,7 +59,7 @@ pub(in crate::apply) fn end_rules(work: &mut Work<'_>, org: &OrgId, app: &AppId)
 /// Rejects a certificate unless its provider is enabled, no rule has changed since `rules_revision`, and
 /// its rule grants this tier and these permissions.
 pub(in crate::apply) fn check_voucher(
-    work: &Work<'_>,
+    work: &ApplyContext<'_>,
     (org, app): (&OrgId, &AppId),
     voucher: &Voucher,
     rules_revision: u64,
@@ -85,11 +89,11 @@ fn within(org: &OrgId, id: &str) -> ScopedId {
     ScopedId { org: Some(org.clone()), id: id.to_owned() }
 }
 
-fn note_change(work: &mut Work<'_>, org: &OrgId) -> Decided<()> {
+fn note_change(work: &mut ApplyContext<'_>, org: &OrgId) -> Decided<()> {
     Ok(work.rows.put_record(Space::RulesRevision, keys::organization(org), &work.entry.index)?)
 }
 
-fn check_terms(work: &Work<'_>, org: &OrgId, terms: &RuleTerms) -> Decided<()> {
+fn check_terms(work: &ApplyContext<'_>, org: &OrgId, terms: &RuleTerms) -> Decided<()> {
     if let Some(app) = &terms.app_id {
         work.parent_formation(org, app)?;
     }

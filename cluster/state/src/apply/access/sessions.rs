@@ -1,7 +1,7 @@
 //! Creating, extending and revoking sessions.
 
 use super::{expiry, rows, use_proof};
-use crate::apply::work::{Decided, Work, found};
+use crate::apply::work::{ApplyContext, Decided, found};
 use crate::command::{Actor, EndProviderSessions, OpenSession};
 use crate::ids::{OrgId, ScopedId};
 use crate::outcome::Outcome;
@@ -9,7 +9,7 @@ use crate::record::{Holder, Provider, SESSIONS_PER_PRINCIPAL_MAX, Session};
 use crate::space::Space;
 use crate::{keys, query};
 
-pub(super) fn open(work: &mut Work<'_>, actor: &Actor, command: OpenSession) -> Decided {
+pub(super) fn open(work: &mut ApplyContext<'_>, actor: &Actor, command: OpenSession) -> Decided {
     let OpenSession { id, secret_hash, holder, proof } = command;
     if let Holder::Person { person, .. } = &holder {
         let provider = query::scoped::<Provider>(&work.rows, &person.provider)?;
@@ -40,7 +40,7 @@ pub(super) fn open(work: &mut Work<'_>, actor: &Actor, command: OpenSession) -> 
     Ok(Outcome::Done)
 }
 
-pub(super) fn note_use(work: &mut Work<'_>, id: &ScopedId) -> Decided {
+pub(super) fn note_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let session: Session = rows::existing(work, id)?;
     let now = work.entry.now;
     if session.idle_until() <= now {
@@ -50,14 +50,21 @@ pub(super) fn note_use(work: &mut Work<'_>, id: &ScopedId) -> Decided {
     Ok(Outcome::Done)
 }
 
-pub(super) fn end_all_of(work: &mut Work<'_>, owner: Option<&OrgId>, principal: &str) -> Decided {
+pub(super) fn end_all_of(
+    work: &mut ApplyContext<'_>,
+    owner: Option<&OrgId>,
+    principal: &str,
+) -> Decided {
     for session in query::sessions_of(&work.rows, owner, principal)? {
         rows::delete::<Session>(work, &session.id)?;
     }
     Ok(Outcome::Done)
 }
 
-pub(super) fn end_at_provider(work: &mut Work<'_>, command: &EndProviderSessions) -> Decided {
+pub(super) fn end_at_provider(
+    work: &mut ApplyContext<'_>,
+    command: &EndProviderSessions,
+) -> Decided {
     if let Some(proof) = &command.proof {
         use_proof(work, proof.hash, proof.until)?;
     }

@@ -15,7 +15,7 @@ use crate::space::{ReadError, Reader};
 pub(super) type Fields = Vec<(&'static str, String)>;
 
 /// The record that a request creates, changes or deletes.
-pub(super) enum Watched {
+pub(super) enum AuditedRecord {
     Settings,
     Organization(OrgId),
     Formation(OrgId, AppId),
@@ -26,7 +26,7 @@ pub(super) enum Watched {
     Rule(ScopedId),
 }
 
-impl Watched {
+impl AuditedRecord {
     /// Returns the record of a command; `None` if the command's entry compares no fields.
     pub(super) fn by(command: &Command) -> Option<Self> {
         Some(match command {

@@ -6,7 +6,7 @@
 mod admission;
 mod fields;
 
-use self::fields::{Fields, Watched};
+use self::fields::{AuditedRecord, Fields};
 use super::chain::set_mark;
 use super::overlay::Overlay;
 use super::version;
@@ -26,7 +26,7 @@ pub(super) struct Draft {
     /// Details from the request itself. They are recorded even if the request is rejected.
     given: Vec<AuditDetail>,
     /// The request's target record, with its fields before the request is applied.
-    watched: Option<(Watched, Fields)>,
+    watched: Option<(AuditedRecord, Fields)>,
     issues_certificate: bool,
 }
 
@@ -44,7 +44,7 @@ impl Draft {
         given.extend(reason.map(|reason| AuditDetail::new("reason", reason)));
         given.retain(|detail| !detail.value.is_empty());
         given.dedup();
-        let watched = Watched::by(command)
+        let watched = AuditedRecord::by(command)
             .map(|watched| watched.fields(overlay).map(|before| (watched, before)));
         let issues_certificate = matches!(command, Command::IssueCertificate(_));
         Ok(Some(Self { given, watched: watched.transpose()?, issues_certificate }))

@@ -1,8 +1,10 @@
 //! Issuing a certificate. The entitlement, such as a token use, is consumed atomically with it.
 
-use super::{Place, check_identity, check_signed, due, open_formation, request_rows};
+use super::{
+    FormationScope, check_identity, check_signed, deadlines, open_formation, request_rows,
+};
 use crate::apply::access::{check_voucher, use_proof};
-use crate::apply::work::{Decided, Work, refuse, shown};
+use crate::apply::work::{ApplyContext, Decided, refuse, shown};
 use crate::command::{Entitlement, IssueCertificate, SignedCertificate};
 use crate::ids::{Hash32, OrgId, PublicKey, TokenId};
 use crate::keys;
@@ -19,16 +21,16 @@ const MINUTES_PER_HOUR: u64 = 60;
 
 /// Issues a certificate.
 pub(in crate::apply) fn issue(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     principal: &str,
     command: IssueCertificate,
 ) -> Decided {
     let IssueCertificate { org_id, app_id, certificate: signed, entitlement } = command;
-    let place = Place { org: &org_id, app: &app_id };
+    let place = FormationScope { org: &org_id, app: &app_id };
     let organization = work.parent_organization(&org_id)?;
     let formation = open_formation(work, place)?;
     check_signed(work, &signed)?;
-    let mut counters = due::settle(work, place)?;
+    let mut counters = deadlines::settle(work, place)?;
     let there = check_identity(work, place, &signed.subject, &signed.node_id)?;
     let now = work.entry.now;
     let own = there.as_ref().filter(|certificate| certificate.subject == signed.subject);
@@ -67,8 +69,8 @@ pub(in crate::apply) fn issue(
 
 /// Builds the record for a signed certificate.
 pub(super) fn stored(
-    work: &Work<'_>,
-    place: Place<'_>,
+    work: &ApplyContext<'_>,
+    place: FormationScope<'_>,
     signed: SignedCertificate,
     generation: u32,
     grounds: Grounds,
@@ -95,8 +97,8 @@ pub(super) fn stored(
 
 /// Validates and consumes the entitlement to a certificate.
 fn entitled(
-    work: &mut Work<'_>,
-    place: Place<'_>,
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
     formation: &Formation,
     signed: &SignedCertificate,
     earlier: Option<&Certificate>,
@@ -154,8 +156,8 @@ fn entitled(
 
 /// Validates a token and counts its use. All rejections are identical, so that guessing reveals nothing.
 fn use_token(
-    work: &mut Work<'_>,
-    place: Place<'_>,
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
     signed: &SignedCertificate,
     token_id: &TokenId,
     secret_hash: &Hash32,
@@ -178,7 +180,11 @@ fn use_token(
 }
 
 /// Checks that the issuer is a valid mesh node that may enroll others, and grants no more than it has.
-fn check_delegate(work: &Work<'_>, place: Place<'_>, signed: &SignedCertificate) -> Decided<()> {
+fn check_delegate(
+    work: &ApplyContext<'_>,
+    place: FormationScope<'_>,
+    signed: &SignedCertificate,
+) -> Decided<()> {
     let issuer = certificate_of_key(work, place, &signed.issuer)?;
     let may = issuer.is_some_and(|issuer| {
         issuer.is_valid_at(work.entry.now)
@@ -199,11 +205,11 @@ fn check_delegate(work: &Work<'_>, place: Place<'_>, signed: &SignedCertificate)
 }
 
 fn certificate_of_key(
-    work: &Work<'_>,
-    place: Place<'_>,
+    work: &ApplyContext<'_>,
+    place: FormationScope<'_>,
     key: &PublicKey,
 ) -> Decided<Option<Certificate>> {
-    let Place { org, app } = place;
+    let FormationScope { org, app } = place;
     match query::node_of_key(&work.rows, org, app, key)? {
         Some(node) => Ok(query::certificate(&work.rows, org, app, &node)?),
         None => Ok(None),
@@ -214,7 +220,12 @@ fn certificate_of_key(
 ///
 /// Anyone can enroll in an open formation, so open enrollments are limited to half of the quota. The rest
 /// is reserved for devices that present a token.
-fn count_enrollment(work: &mut Work<'_>, org: &OrgId, max: u32, openly: bool) -> Decided<()> {
+fn count_enrollment(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    max: u32,
+    openly: bool,
+) -> Decided<()> {
     let minute = work.entry.now / MINUTE_MS;
     let mut window = query::enrollment_window(&work.rows, org)?;
     window.minutes.retain(|past| past.minute + MINUTES_PER_HOUR >= minute);

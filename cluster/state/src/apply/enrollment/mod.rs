@@ -9,7 +9,7 @@
 //! This module neither creates nor verifies signatures: certificates arrive signed, and secrets arrive
 //! hashed. It makes the decisions that need a total order: node ID ownership, token uses, and quotas.
 
-mod due;
+mod deadlines;
 mod issue;
 mod renew;
 mod request_rows;
@@ -23,7 +23,7 @@ pub(super) use requests::{deny, reopen, request};
 pub(super) use revoke::revoke;
 pub(super) use tokens::{create_token, delete_token, revoke_token};
 
-use super::work::{Decided, Work, refuse, shown};
+use super::work::{ApplyContext, Decided, refuse, shown};
 use crate::command::SignedCertificate;
 use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey};
 use crate::keys;
@@ -40,15 +40,15 @@ const CLOCK_TOLERANCE_MS: u64 = 5 * 60 * 1000;
 
 /// The formation that a command targets, which is the prefix of most keys.
 #[derive(Clone, Copy)]
-struct Place<'p> {
+struct FormationScope<'p> {
     org: &'p OrgId,
     app: &'p AppId,
 }
 
-impl Place<'_> {
+impl FormationScope<'_> {
     fn write_counters(
         self,
-        work: &mut Work<'_>,
+        work: &mut ApplyContext<'_>,
         counters: &EnrollmentCounters,
     ) -> Result<(), ReadError> {
         work.rows.put_record(
@@ -59,8 +59,12 @@ impl Place<'_> {
     }
 
     /// Writes a certificate, its index row by key, and the row for its next deadline.
-    fn write(self, work: &mut Work<'_>, certificate: &Certificate) -> Result<(), ReadError> {
-        let Place { org, app } = self;
+    fn write(
+        self,
+        work: &mut ApplyContext<'_>,
+        certificate: &Certificate,
+    ) -> Result<(), ReadError> {
+        let FormationScope { org, app } = self;
         let node = &certificate.node_id;
         let subject = keys::subject(org, app, &certificate.subject);
         work.rows.put(Space::CertificateSubject, subject, node.as_str().as_bytes().to_vec())?;
@@ -70,14 +74,18 @@ impl Place<'_> {
         }
         let key = keys::certificate(org, app, node);
         work.rows.put_record(Space::Certificate, key, certificate)?;
-        due::schedule(work, self, certificate);
+        deadlines::schedule(work, self, certificate);
         Ok(())
     }
 
-    /// Removes a certificate and all rows that [`Place::write`] wrote. Any revocation is kept.
-    fn remove(self, work: &mut Work<'_>, certificate: &Certificate) -> Result<(), ReadError> {
-        let Place { org, app } = self;
-        due::unschedule(work, self, certificate)?;
+    /// Removes a certificate and all rows that [`FormationScope::write`] wrote. Any revocation is kept.
+    fn remove(
+        self,
+        work: &mut ApplyContext<'_>,
+        certificate: &Certificate,
+    ) -> Result<(), ReadError> {
+        let FormationScope { org, app } = self;
+        deadlines::unschedule(work, self, certificate)?;
         let node = &certificate.node_id;
         if let Grounds::Delegate(issuer) = &certificate.grounds {
             let key = keys::delegated(org, app, issuer, node);
@@ -90,7 +98,7 @@ impl Place<'_> {
 }
 
 /// Returns the formation of an enrollment, unless the formation is missing or suspended.
-fn open_formation(work: &Work<'_>, place: Place<'_>) -> Decided<Formation> {
+fn open_formation(work: &ApplyContext<'_>, place: FormationScope<'_>) -> Decided<Formation> {
     let formation = work.parent_formation(place.org, place.app)?;
     if formation.status == FormationStatus::Suspended {
         let detail = format!("the formation '{}/{}' is suspended", place.org, place.app);
@@ -100,7 +108,7 @@ fn open_formation(work: &Work<'_>, place: Place<'_>) -> Decided<Formation> {
 }
 
 /// Validates the fields of a signed certificate.
-fn check_signed(work: &Work<'_>, signed: &SignedCertificate) -> Decided<()> {
+fn check_signed(work: &ApplyContext<'_>, signed: &SignedCertificate) -> Decided<()> {
     check_node_id(&signed.node_id)?;
     let invalid = |why: &str| {
         let detail = format!("the certificate {why}");
@@ -144,12 +152,12 @@ fn check_reason(reason: &str) -> Decided<()> {
 /// Returns the certificate stored under the node ID: either the key's own, or a revoked certificate that
 /// will be replaced.
 fn check_identity(
-    work: &Work<'_>,
-    place: Place<'_>,
+    work: &ApplyContext<'_>,
+    place: FormationScope<'_>,
     subject: &PublicKey,
     node: &MeshNodeId,
 ) -> Decided<Option<Certificate>> {
-    let Place { org, app } = place;
+    let FormationScope { org, app } = place;
     if query::revocation(&work.rows, org, app, subject)?.is_some() {
         let detail = format!("the key {subject} was revoked; the device needs a new one");
         return refuse(RefusalKind::Conflict, code::KEY_REVOKED, detail);

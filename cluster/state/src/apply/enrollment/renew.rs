@@ -2,23 +2,23 @@
 //!
 //! Each certificate is renewed at most once, regardless of how often its holder requests it.
 
-use super::{Place, check_signed, due, issue::stored, open_formation};
-use crate::apply::work::{Decided, Work, check_revision, found, refuse, shown};
+use super::{FormationScope, check_signed, deadlines, issue::stored, open_formation};
+use crate::apply::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
 use crate::command::RenewCertificate;
 use crate::outcome::{Outcome, RefusalKind, code};
 use crate::query;
 
 /// Renews a certificate.
 pub(in crate::apply) fn renew(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     principal: &str,
     command: RenewCertificate,
 ) -> Decided {
     let RenewCertificate { org_id, app_id, certificate: signed, current_serial } = command;
-    let place = Place { org: &org_id, app: &app_id };
+    let place = FormationScope { org: &org_id, app: &app_id };
     open_formation(work, place)?;
     check_signed(work, &signed)?;
-    let counters = due::settle(work, place)?;
+    let counters = deadlines::settle(work, place)?;
     let current = query::certificate(&work.rows, &org_id, &app_id, &signed.node_id)?
         .filter(|current| current.subject == signed.subject);
     let current = found(current, || {

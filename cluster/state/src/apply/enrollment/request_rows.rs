@@ -1,7 +1,7 @@
 //! Keeps an enrollment request's row, its expiry row and the counters consistent.
 
-use super::Place;
-use crate::apply::work::Work;
+use super::FormationScope;
+use crate::apply::work::ApplyContext;
 use crate::keys;
 use crate::query;
 use crate::record::{Due, EnrollmentCounters, EnrollmentRequest, source_network};
@@ -9,8 +9,8 @@ use crate::space::{ReadError, Space};
 
 /// Writes and counts a new request, with the row that schedules its removal.
 pub(super) fn write(
-    work: &mut Work<'_>,
-    place: Place<'_>,
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
     request: &EnrollmentRequest,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
@@ -22,8 +22,8 @@ pub(super) fn write(
 
 /// Removes a request and all rows that [`write()`] wrote.
 pub(super) fn remove(
-    work: &mut Work<'_>,
-    place: Place<'_>,
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
     request: &EnrollmentRequest,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
@@ -36,8 +36,8 @@ pub(super) fn remove(
 /// Updates the counters that include a request: the denied count, or the total and per-source pending
 /// counts.
 fn count(
-    work: &mut Work<'_>,
-    place: Place<'_>,
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
     request: &EnrollmentRequest,
     counters: &mut EnrollmentCounters,
     change: fn(u32) -> u32,
@@ -47,7 +47,7 @@ fn count(
         return Ok(());
     }
     counters.requests = change(counters.requests);
-    let Place { org, app } = place;
+    let FormationScope { org, app } = place;
     let of_source = change(query::requests_of_source(&work.rows, org, app, &request.source)?);
     let key = keys::enrollment_source(org, app, &source_network(&request.source));
     match of_source {
@@ -58,7 +58,7 @@ fn count(
 
 /// Returns the key of the row that schedules a request's purge. Denied requests have a separate range, so
 /// that the oldest can be found.
-fn due_key(place: Place<'_>, request: &EnrollmentRequest) -> Vec<u8> {
+fn due_key(place: FormationScope<'_>, request: &EnrollmentRequest) -> Vec<u8> {
     let due = if request.denied.is_some() { Due::ForgetDenied } else { Due::ForgetRequest };
     let about = request.subject.to_string();
     keys::enrollment_due(place.org, place.app, due, request.forgotten_at, &about)

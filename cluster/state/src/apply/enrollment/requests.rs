@@ -5,8 +5,10 @@
 //! variations.
 
 use super::request_rows::{remove, write};
-use super::{Place, check_identity, check_node_id, check_reason, due, open_formation};
-use crate::apply::work::{Decided, Work, refuse};
+use super::{
+    FormationScope, check_identity, check_node_id, check_reason, deadlines, open_formation,
+};
+use crate::apply::work::{ApplyContext, Decided, refuse};
 use crate::command::{DenyEnrollment, ReopenEnrollment, RequestEnrollment};
 use crate::ids::PublicKey;
 use crate::outcome::{Outcome, RefusalKind, code};
@@ -18,12 +20,12 @@ use crate::record::{
 
 /// Records a mesh node's request. Repeating a pending or denied request is a no-op.
 pub(in crate::apply) fn request(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     source: &str,
     command: RequestEnrollment,
 ) -> Decided {
     let RequestEnrollment { org_id, app_id, subject, node_id, tier } = command;
-    let place = Place { org: &org_id, app: &app_id };
+    let place = FormationScope { org: &org_id, app: &app_id };
     let formation = open_formation(work, place)?;
     if formation.enrollment_policy != EnrollmentPolicy::Strict {
         let policy = formation.enrollment_policy;
@@ -31,7 +33,7 @@ pub(in crate::apply) fn request(
         return refuse(RefusalKind::Conflict, code::POLICY_FORBIDS, detail);
     }
     check_node_id(&node_id)?;
-    let mut counters = due::settle(work, place)?;
+    let mut counters = deadlines::settle(work, place)?;
     let now = work.entry.now;
     let there = check_identity(work, place, &subject, &node_id)?;
     if let Some(own) = there.filter(|own| own.subject == subject && own.is_valid_at(now)) {
@@ -67,12 +69,12 @@ pub(in crate::apply) fn request(
 
 /// Enforces the limits on pending requests. The per-source limit stops one address from taking all slots.
 fn check_room(
-    work: &Work<'_>,
-    place: Place<'_>,
+    work: &ApplyContext<'_>,
+    place: FormationScope<'_>,
     source: &str,
     counters: &EnrollmentCounters,
 ) -> Decided<()> {
-    let Place { org, app } = place;
+    let FormationScope { org, app } = place;
     let too_many = |detail| refuse(RefusalKind::TooMany, code::TOO_MANY_REQUESTS, detail);
     if query::requests_of_source(&work.rows, org, app, source)? >= REQUESTS_PER_SOURCE_MAX {
         return too_many(format!(
@@ -89,16 +91,16 @@ fn check_room(
 }
 
 /// Denies a request. The denial is returned to the device until the request is purged.
-pub(in crate::apply) fn deny(work: &mut Work<'_>, command: DenyEnrollment) -> Decided {
+pub(in crate::apply) fn deny(work: &mut ApplyContext<'_>, command: DenyEnrollment) -> Decided {
     let DenyEnrollment { org_id, app_id, subject, reason } = command;
-    let place = Place { org: &org_id, app: &app_id };
+    let place = FormationScope { org: &org_id, app: &app_id };
     work.parent_formation(&org_id, &app_id)?;
     check_reason(&reason)?;
-    let mut counters = due::settle(work, place)?;
+    let mut counters = deadlines::settle(work, place)?;
     let before = existing(work, place, &subject)?;
     remove(work, place, &before, &mut counters)?;
     if counters.denied >= DENIED_PER_FORMATION_MAX {
-        due::forget_oldest_denied(work, place, &mut counters)?;
+        deadlines::forget_oldest_denied(work, place, &mut counters)?;
     }
     let denied = EnrollmentRequest {
         denied: Some(reason),
@@ -112,10 +114,10 @@ pub(in crate::apply) fn deny(work: &mut Work<'_>, command: DenyEnrollment) -> De
 }
 
 /// Reverts a denial. A request that is already pending is unchanged.
-pub(in crate::apply) fn reopen(work: &mut Work<'_>, command: &ReopenEnrollment) -> Decided {
-    let place = Place { org: &command.org_id, app: &command.app_id };
+pub(in crate::apply) fn reopen(work: &mut ApplyContext<'_>, command: &ReopenEnrollment) -> Decided {
+    let place = FormationScope { org: &command.org_id, app: &command.app_id };
     work.parent_formation(place.org, place.app)?;
-    let mut counters = due::settle(work, place)?;
+    let mut counters = deadlines::settle(work, place)?;
     let mut request = existing(work, place, &command.subject)?;
     if request.denied.is_some() {
         check_room(work, place, &request.source, &counters)?;
@@ -129,7 +131,11 @@ pub(in crate::apply) fn reopen(work: &mut Work<'_>, command: &ReopenEnrollment) 
     Ok(Outcome::EnrollmentRequest(Box::new(request)))
 }
 
-fn existing(work: &Work<'_>, place: Place<'_>, subject: &PublicKey) -> Decided<EnrollmentRequest> {
+fn existing(
+    work: &ApplyContext<'_>,
+    place: FormationScope<'_>,
+    subject: &PublicKey,
+) -> Decided<EnrollmentRequest> {
     let Some(request) = query::enrollment_request(&work.rows, place.org, place.app, subject)?
     else {
         let detail = format!("no request of the key {subject} is there");

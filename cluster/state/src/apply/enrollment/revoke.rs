@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Place, check_reason, due};
-use crate::apply::work::{Decided, Work, found, refuse, shown};
+use super::{FormationScope, check_reason, deadlines};
+use crate::apply::work::{ApplyContext, Decided, found, refuse, shown};
 use crate::command::RevokeCertificate;
 use crate::ids::{MeshNodeId, PublicKey};
 use crate::keys;
@@ -15,15 +15,15 @@ use crate::space::{ReadError, Reader, Space};
 /// Revokes a certificate. An ejection may follow a revocation, in which case it covers the certificates
 /// that the key signed, even if the node ID has been reassigned to another key.
 pub(in crate::apply) fn revoke(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     principal: &str,
     command: &RevokeCertificate,
 ) -> Decided {
     let RevokeCertificate { org_id, app_id, node_id, reason, eject, .. } = command;
-    let place = Place { org: org_id, app: app_id };
+    let place = FormationScope { org: org_id, app: app_id };
     work.parent_formation(org_id, app_id)?;
     check_reason(reason)?;
-    let mut counters = due::settle(work, place)?;
+    let mut counters = deadlines::settle(work, place)?;
     let newest = query::certificate(&work.rows, org_id, app_id, node_id)?;
     let subject = whose(work, command, newest.as_ref())?;
     let mut certificate = newest.filter(|newest| newest.subject == subject);
@@ -69,7 +69,7 @@ pub(in crate::apply) fn revoke(
 
 /// Returns the key to revoke: the specified key, or otherwise the current holder of the node ID.
 fn whose(
-    work: &Work<'_>,
+    work: &ApplyContext<'_>,
     command: &RevokeCertificate,
     newest: Option<&Certificate>,
 ) -> Decided<PublicKey> {
@@ -95,8 +95,8 @@ fn whose(
 
 /// The mesh nodes whose certificates a delegate signed.
 fn signed_by(
-    work: &Work<'_>,
-    place: Place<'_>,
+    work: &ApplyContext<'_>,
+    place: FormationScope<'_>,
     delegate: &PublicKey,
 ) -> Result<Vec<MeshNodeId>, ReadError> {
     let (start, end) = keys::delegated_range(place.org, place.app, delegate);
@@ -110,12 +110,12 @@ fn signed_by(
 
 /// Marks a certificate as revoked.
 fn end(
-    work: &mut Work<'_>,
-    place: Place<'_>,
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
     certificate: &mut Certificate,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
-    due::unschedule(work, place, certificate)?;
+    deadlines::unschedule(work, place, certificate)?;
     if certificate.is_valid_at(work.entry.now) {
         counters.certificates = counters.certificates.saturating_sub(1);
     }
@@ -125,14 +125,14 @@ fn end(
 
 /// Records the revocation of a key.
 fn note(
-    work: &mut Work<'_>,
-    place: Place<'_>,
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
     certificate: &Certificate,
     principal: &str,
     reason: &str,
     ejected_with: Option<MeshNodeId>,
 ) -> Result<(), ReadError> {
-    let Place { org, app } = place;
+    let FormationScope { org, app } = place;
     let Certificate { subject, node_id, serial, .. } = certificate;
     let node = keys::certificate(org, app, node_id);
     work.rows.put(Space::RevokedNode, node, subject.0.to_vec())?;

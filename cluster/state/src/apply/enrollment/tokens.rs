@@ -1,7 +1,7 @@
 //! Applies the commands that create, revoke and delete enrollment tokens.
 
-use super::{Place, due};
-use crate::apply::work::{Decided, Work, found, refuse, shown};
+use super::{FormationScope, deadlines};
+use crate::apply::work::{ApplyContext, Decided, found, refuse, shown};
 use crate::command::{CreateToken, DeleteToken, RevokeToken};
 use crate::ids::{OrgId, TokenId};
 use crate::keys;
@@ -12,19 +12,19 @@ use crate::space::Space;
 
 /// Creates a token.
 pub(in crate::apply) fn create_token(
-    work: &mut Work<'_>,
+    work: &mut ApplyContext<'_>,
     principal: &str,
     command: CreateToken,
 ) -> Decided {
     work.parent_organization(&command.org_id)?;
-    let place = Place { org: &command.org_id, app: &command.app_id };
+    let place = FormationScope { org: &command.org_id, app: &command.app_id };
     work.parent_formation(place.org, place.app)?;
     check(work, &command)?;
     if query::token(&work.rows, place.org, &command.token_id)?.is_some() {
         let detail = format!("the token '{}' exists already", shown(command.token_id.as_str()));
         return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
     }
-    let mut counters = due::settle(work, place)?;
+    let mut counters = deadlines::settle(work, place)?;
     if counters.tokens >= TOKENS_PER_FORMATION_MAX {
         let detail =
             format!("a formation may have {TOKENS_PER_FORMATION_MAX} tokens; delete old ones");
@@ -54,18 +54,24 @@ pub(in crate::apply) fn create_token(
 }
 
 /// Revokes a token.
-pub(in crate::apply) fn revoke_token(work: &mut Work<'_>, command: &RevokeToken) -> Decided {
+pub(in crate::apply) fn revoke_token(
+    work: &mut ApplyContext<'_>,
+    command: &RevokeToken,
+) -> Decided {
     let mut token = existing(work, &command.org_id, &command.token_id)?;
     token.revoked = true;
     write(work, token)
 }
 
 /// Deletes a token.
-pub(in crate::apply) fn delete_token(work: &mut Work<'_>, command: &DeleteToken) -> Decided {
+pub(in crate::apply) fn delete_token(
+    work: &mut ApplyContext<'_>,
+    command: &DeleteToken,
+) -> Decided {
     let DeleteToken { org_id, token_id } = command;
     let token = existing(work, org_id, token_id)?;
-    let place = Place { org: org_id, app: &token.app_id };
-    let mut counters = due::settle(work, place)?;
+    let place = FormationScope { org: org_id, app: &token.app_id };
+    let mut counters = deadlines::settle(work, place)?;
     counters.tokens = counters.tokens.saturating_sub(1);
     place.write_counters(work, &counters)?;
     let key = keys::formation_token(org_id, &token.app_id, token_id);
@@ -74,18 +80,18 @@ pub(in crate::apply) fn delete_token(work: &mut Work<'_>, command: &DeleteToken)
     Ok(Outcome::Done)
 }
 
-fn existing(work: &Work<'_>, org: &OrgId, token: &TokenId) -> Decided<EnrollmentToken> {
+fn existing(work: &ApplyContext<'_>, org: &OrgId, token: &TokenId) -> Decided<EnrollmentToken> {
     let there = query::token(&work.rows, org, token)?;
     found(there, || format!("enrollment token '{}'", shown(token.as_str())))
 }
 
-fn write(work: &mut Work<'_>, token: EnrollmentToken) -> Decided {
+fn write(work: &mut ApplyContext<'_>, token: EnrollmentToken) -> Decided {
     let key = keys::token(&token.org_id, &token.token_id);
     work.rows.put_record(Space::EnrollmentToken, key, &token)?;
     Ok(Outcome::Token(Box::new(token)))
 }
 
-fn check(work: &Work<'_>, command: &CreateToken) -> Decided<()> {
+fn check(work: &ApplyContext<'_>, command: &CreateToken) -> Decided<()> {
     let invalid = |why: String| refuse(RefusalKind::Invalid, code::INVALID_TOKEN, why);
     if let Err(why) = TokenId::parse(command.token_id.as_str()) {
         return invalid(why.0);

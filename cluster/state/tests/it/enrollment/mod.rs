@@ -1,9 +1,9 @@
 //! Certificates, tokens and requests (INV-6).
 
-pub(crate) mod refusals;
+mod admission_rules;
+mod pending;
+pub(crate) mod rejections;
 mod revoking;
-mod vouched;
-mod waiting;
 
 use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;

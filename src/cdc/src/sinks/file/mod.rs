@@ -24,7 +24,7 @@ use futures_util::future::BoxFuture;
 use peat_gateway_state::audit::CLUSTER_CHAIN;
 use peat_gateway_state::ids::OrgId;
 
-use super::{Delivery, Destination, Failure, Invalid, Open, Opening, Receipt, Shape};
+use super::{Delivery, DeliveryLimits, Destination, Failure, Invalid, Open, OpenContext, Receipt};
 pub(crate) use config::FileSink;
 use writer::Writer;
 
@@ -39,7 +39,7 @@ pub(crate) struct FileDestination {
 }
 
 impl Open for FileSink {
-    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let mut directory = opening.node.file_sink_root.clone();
         for component in [opening.org.as_str(), &self.name] {
             // Valid IDs contain no path separators or dots. The name of the cluster's audit chain is
@@ -63,8 +63,8 @@ impl FileDestination {
 }
 
 impl Destination for FileDestination {
-    fn shape(&self) -> Shape {
-        Shape {
+    fn shape(&self) -> DeliveryLimits {
+        DeliveryLimits {
             lanes: 1,
             attempts_max: 1,
             batch_events: BATCH_EVENTS_MAX,

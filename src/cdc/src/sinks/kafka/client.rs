@@ -11,7 +11,9 @@ use super::config::{FORMATION, KafkaSink};
 use super::producer::{self, Producer};
 use crate::sinks::destination::ANSWER_TIMEOUT;
 use crate::sinks::session::Server;
-use crate::sinks::{Delivery, Destination, Failure, FailureClass, Invalid, Open, Opening, Receipt};
+use crate::sinks::{
+    Delivery, Destination, Failure, FailureClass, Invalid, Open, OpenContext, Receipt,
+};
 
 struct Brokers {
     topic: String,
@@ -19,7 +21,7 @@ struct Brokers {
 }
 
 impl Open for KafkaSink {
-    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         Ok(Brokers { topic: self.topic.clone(), settings: producer::settings(self, opening)? }
             .into_destination())
     }

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::config::{KafkaSink, SaslMechanism};
 use crate::sinks::tls::Tls;
-use crate::sinks::{Failure, Invalid, Opening};
+use crate::sinks::{Failure, Invalid, OpenContext};
 
 /// The settings that all sinks share.
 const SETTINGS: &[(&str, &str)] = &[
@@ -38,7 +38,10 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 /// Returns the settings of a sink's producers.
-pub(super) fn settings(sink: &KafkaSink, opening: &Opening<'_>) -> Result<ClientConfig, Invalid> {
+pub(super) fn settings(
+    sink: &KafkaSink,
+    opening: &OpenContext<'_>,
+) -> Result<ClientConfig, Invalid> {
     let mut settings = ClientConfig::new();
     for (name, value) in SETTINGS {
         settings.set(*name, *value);
@@ -75,12 +78,12 @@ pub(super) fn settings(sink: &KafkaSink, opening: &Opening<'_>) -> Result<Client
 pub(super) struct Producer {
     /// `None` only while the producer is being dropped.
     client: Option<FutureProducer<Listener>>,
-    complaints: watch::Sender<Complaint>,
+    complaints: watch::Sender<ConnectionError>,
 }
 
 /// The library's latest connection error. Queued records don't report why they are stuck.
 #[derive(Default)]
-struct Complaint {
+struct ConnectionError {
     reason: String,
     has_no_broker: bool,
 }
@@ -105,7 +108,7 @@ impl Producer {
         self.complaints.send_modify(|complaint| complaint.has_no_broker = false);
         let mut complaints = self.complaints.subscribe();
         let is_shut_out =
-            |complaint: &Complaint| complaint.has_no_broker && !complaint.reason.is_empty();
+            |complaint: &ConnectionError| complaint.has_no_broker && !complaint.reason.is_empty();
         // The sender is a field of this producer, so the wait can't fail.
         complaints.wait_for(is_shut_out).await.ok();
     }
@@ -136,7 +139,7 @@ impl Drop for Producer {
 }
 
 /// Receives librdkafka's errors and log lines.
-pub(super) struct Listener(watch::Sender<Complaint>);
+pub(super) struct Listener(watch::Sender<ConnectionError>);
 
 impl ClientContext for Listener {
     fn log(&self, _: RDKafkaLogLevel, facility: &str, line: &str) {

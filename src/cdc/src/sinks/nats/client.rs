@@ -14,8 +14,8 @@ use super::target::{LANES, Target};
 use super::{NatsSink, subject};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{
-    Delivery, Destination, Failure, FailureClass, Invalid, Open, Opening, Receipt, Shape,
-    cloudevents,
+    Delivery, DeliveryLimits, Destination, Failure, FailureClass, Invalid, Open, OpenContext,
+    Receipt, cloudevents,
 };
 
 /// A JetStream stream.
@@ -28,7 +28,7 @@ struct NatsDestination {
 }
 
 impl Open for NatsSink {
-    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let url = Some(&self.url).filter(|url| !url.is_empty()).or(opening.node.nats_url.as_ref());
         let why = "no NATS server is configured; set the sink's url or PEAT_CDC_NATS_URL";
         let target = Target {
@@ -81,8 +81,13 @@ impl NatsDestination {
 }
 
 impl Destination for NatsDestination {
-    fn shape(&self) -> Shape {
-        Shape { lanes: LANES, attempts_max: LANES, batch_events: 1, batch_bytes: usize::MAX }
+    fn shape(&self) -> DeliveryLimits {
+        DeliveryLimits {
+            lanes: LANES,
+            attempts_max: LANES,
+            batch_events: 1,
+            batch_bytes: usize::MAX,
+        }
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {

@@ -20,7 +20,7 @@ use crate::sinks::destination::CONNECT_TIMEOUT;
 use crate::sinks::session::{Server, in_time};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
-    Delivery, Destination, Documents, Failure, FailureClass, Invalid, Open, Opening, Receipt,
+    Delivery, Destination, Documents, Failure, FailureClass, Invalid, Open, OpenContext, Receipt,
     TEST_KIND, server_url,
 };
 
@@ -53,7 +53,7 @@ struct Connection {
 }
 
 impl Open for PostgresSink {
-    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let (url, wants_tls) = self.address()?;
         let tls = Tls::read(opening.credentials)?;
         let mut login = Config::new();

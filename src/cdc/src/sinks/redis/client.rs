@@ -17,7 +17,7 @@ use crate::sinks::destination::{ANSWER_TIMEOUT, CONNECT_TIMEOUT};
 use crate::sinks::session::{Server, in_time};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
-    Delivery, Destination, Failure, FailureClass, Invalid, Open, Opening, Receipt, server_url,
+    Delivery, Destination, Failure, FailureClass, Invalid, Open, OpenContext, Receipt, server_url,
 };
 
 /// Sent with every batch; the server compiles it once.
@@ -44,7 +44,7 @@ enum Connection {
 }
 
 impl Open for RedisSink {
-    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let tls = Tls::read(opening.credentials)?;
         let certificates = tls.is_given().then(|| TlsCertificates {
             root_cert: tls.authorities_pem().map(String::into_bytes),

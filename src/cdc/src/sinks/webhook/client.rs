@@ -13,13 +13,13 @@ use reqwest::{Client, Response, StatusCode, Url};
 use zeroize::Zeroizing;
 
 use super::body::Body;
-use super::{WebhookSink, answer_headers, headers, retry_after, signature};
+use super::{WebhookSink, headers, response_headers, retry_after, signature};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::destination::{ANSWER_TIMEOUT, CONNECT_TIMEOUT};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
-    Delivery, Destination, Failure, FailureClass, Invalid, Open, Opening, Receipt, Shape,
-    server_url,
+    Delivery, DeliveryLimits, Destination, Failure, FailureClass, Invalid, Open, OpenContext,
+    Receipt, server_url,
 };
 
 /// Timeouts for reading a response body: to get the reason for an error, and to drain a successful response so
@@ -59,7 +59,7 @@ struct WebhookDestination {
 }
 
 impl Open for WebhookSink {
-    fn open(&self, opening: &Opening<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let url = server_url::parse(&self.url, &["http", "https"])?;
         let mut headers = headers::of(opening.credentials)?;
         headers.insert("x-peat-epoch", HeaderValue::from(opening.epoch.0));
@@ -77,7 +77,7 @@ impl Open for WebhookSink {
 }
 
 impl WebhookDestination {
-    fn client(url: &Url, opening: &Opening<'_>) -> Result<Client, Invalid> {
+    fn client(url: &Url, opening: &OpenContext<'_>) -> Result<Client, Invalid> {
         let mut tls = Tls::read(opening.credentials)?.rustls();
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
         let proxy = opening.node.webhook_proxy.as_ref();
@@ -138,13 +138,13 @@ impl WebhookDestination {
 }
 
 impl Destination for WebhookDestination {
-    fn shape(&self) -> Shape {
+    fn shape(&self) -> DeliveryLimits {
         let WebhookSink { batch_max, requests_max, .. } = self.settings;
         let attempts_max =
             requests_max.unwrap_or_else(|| batch_max.map_or(REQUESTS, |_| BATCH_REQUESTS)) as usize;
         // A batch contains events from one lane, so additional lanes would only make batches smaller.
         let lanes = batch_max.map_or(LANES, |_| attempts_max);
-        Shape {
+        DeliveryLimits {
             lanes,
             attempts_max,
             batch_events: batch_max.unwrap_or(1) as usize,
@@ -184,7 +184,7 @@ async fn answer(mut response: Response, credentials: &SinkCredentials) -> Result
     let text = credentials.hidden_in(&String::from_utf8_lossy(&body));
     let said: String = text.chars().take(EXCERPT_CHARACTERS).collect();
     let reason = format!("the endpoint returned {status}{what}: {said:?}");
-    let headers = Some(answer_headers::kept(response.headers(), credentials));
+    let headers = Some(response_headers::kept(response.headers(), credentials));
     Err(Failure { class, reason, status: Some(status.as_u16()), headers, retry_after })
 }
 

@@ -12,13 +12,13 @@
 //! `x-peat-epoch` as a fencing token.
 
 #[cfg(feature = "webhook")]
-mod answer_headers;
-#[cfg(feature = "webhook")]
 mod body;
 #[cfg(feature = "webhook")]
 mod client;
 mod config;
 mod headers;
+#[cfg(feature = "webhook")]
+mod response_headers;
 #[cfg(feature = "webhook")]
 mod retry_after;
 mod signature;

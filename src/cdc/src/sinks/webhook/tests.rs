@@ -48,7 +48,7 @@ pub(crate) struct Request {
     pub(crate) body: Vec<u8>,
 }
 
-type Answer = Arc<dyn Fn(&Request) -> Response + Send + Sync>;
+type Responder = Arc<dyn Fn(&Request) -> Response + Send + Sync>;
 
 /// An HTTP server that records requests and responds using a callback.
 pub(crate) struct Receiver {
@@ -64,7 +64,7 @@ impl Receiver {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let answer: Answer = Arc::new(answer);
+        let answer: Responder = Arc::new(answer);
         let router =
             axum::Router::new().fallback(record).with_state((Arc::clone(&requests), answer));
         let server = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
@@ -83,7 +83,7 @@ impl Drop for Receiver {
 }
 
 async fn record(
-    State((requests, answer)): State<(Arc<Mutex<Vec<Request>>>, Answer)>,
+    State((requests, answer)): State<(Arc<Mutex<Vec<Request>>>, Responder)>,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,

@@ -2,7 +2,7 @@
 
 #![allow(dead_code, reason = "the gateway's tests share these files, and each user needs a part")]
 
-pub(crate) mod authority;
+pub(crate) mod ca;
 pub(crate) mod saml_provider;
 
 use std::fs;
@@ -18,9 +18,9 @@ pub(crate) fn now_ms() -> u64 {
 }
 
 /// A temporary directory in which programs run.
-pub(crate) struct Workshop(tempfile::TempDir);
+pub(crate) struct WorkDir(tempfile::TempDir);
 
-impl Workshop {
+impl WorkDir {
     /// Prints NOT RUN and returns `None` if one of the programs isn't installed.
     pub(crate) fn with(programs: &[&str]) -> Option<Self> {
         for program in programs {

@@ -3,16 +3,16 @@
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::{MINUTE_MS, Workshop, now_ms};
+use super::{MINUTE_MS, WorkDir, now_ms};
 
 pub(crate) const ISSUER: &str = "urn:example:provider";
 pub(crate) const AUDIENCE: &str = "urn:example:gateway";
 
-pub(crate) struct SamlProvider(Workshop);
+pub(crate) struct SamlProvider(WorkDir);
 
 impl SamlProvider {
     pub(crate) fn new() -> Option<Self> {
-        let files = Workshop::with(&["openssl", "xmlsec1"])?;
+        let files = WorkDir::with(&["openssl", "xmlsec1"])?;
         files.run("openssl req -x509 -newkey rsa:2048 -nodes -keyout key -out crt -days 2 -subj /CN=provider");
         Some(Self(files))
     }

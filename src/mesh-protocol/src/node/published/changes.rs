@@ -15,7 +15,7 @@ use iroh::EndpointId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, interval, sleep, sleep_until, timeout_at};
 
-use super::{Event, Published, sync};
+use super::{Event, ReleasedPeer, sync};
 use crate::clock::now_ms;
 
 /// Delays from a peer's connection to the first and the second push of all documents.
@@ -31,7 +31,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const HEARTBEAT: u8 = 1;
 
 /// Pushes everything to a peer that has just connected, twice.
-pub(super) async fn greet(published: Published, peer: EndpointId) {
+pub(super) async fn greet(published: ReleasedPeer, peer: EndpointId) {
     let begin = Instant::now();
     sleep(FIRST_PUSH_DELAY).await;
     published.send_tombstones(&peer).await;
@@ -42,7 +42,7 @@ pub(super) async fn greet(published: Published, peer: EndpointId) {
 }
 
 /// Pushes each stored document to all peers, unless it was pushed just before.
-pub(super) async fn relay(published: Published) {
+pub(super) async fn relay(published: ReleasedPeer) {
     let mut events = published.events();
     let mut pushed: HashMap<String, Instant> = HashMap::new();
     loop {
@@ -66,7 +66,7 @@ pub(super) async fn relay(published: Published) {
 }
 
 /// Sends stored documents in batches to all peers.
-pub(super) async fn batch(published: Published) {
+pub(super) async fn batch(published: ReleasedPeer) {
     let mut events = published.events();
     loop {
         let mut keys = BTreeSet::new();
@@ -82,7 +82,7 @@ pub(super) async fn batch(published: Published) {
 }
 
 /// Collects the keys to send. After missed events, collects all keys.
-fn note(published: &Published, keys: &mut BTreeSet<String>, event: Result<Event, RecvError>) {
+fn note(published: &ReleasedPeer, keys: &mut BTreeSet<String>, event: Result<Event, RecvError>) {
     match event {
         Ok(Event::Stored { key, .. }) => {
             keys.insert(key);
@@ -93,12 +93,12 @@ fn note(published: &Published, keys: &mut BTreeSet<String>, event: Result<Event,
 }
 
 /// Sends everything to one peer.
-pub(super) async fn send_all(published: &Published, peer: EndpointId) {
+pub(super) async fn send_all(published: &ReleasedPeer, peer: EndpointId) {
     let keys = published.node.lock().documents.keys().cloned().collect();
     send(published, &keys, &[peer]).await;
 }
 
-async fn send(published: &Published, keys: &BTreeSet<String>, peers: &[EndpointId]) {
+async fn send(published: &ReleasedPeer, keys: &BTreeSet<String>, peers: &[EndpointId]) {
     let keys: Vec<&String> = keys.iter().collect();
     for keys in keys.chunks(BATCH_DOCUMENTS_MAX) {
         let frames = published.node.lock().fresh_frames(keys.iter().copied());
@@ -110,7 +110,7 @@ async fn send(published: &Published, keys: &BTreeSet<String>, peers: &[EndpointI
 }
 
 /// Sends every peer the current time every 5 s, on a unidirectional stream.
-pub(super) async fn send_heartbeats(published: Published) {
+pub(super) async fn send_heartbeats(published: ReleasedPeer) {
     let mut ticks = interval(HEARTBEAT_INTERVAL);
     loop {
         ticks.tick().await;

@@ -8,7 +8,7 @@ use iroh::endpoint::Connection;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::{Published, changes, greeting};
+use super::{ReleasedPeer, changes, greeting};
 use crate::dialect::Dialect;
 use crate::endpoint::{CLOSE_AUTH_FAILED, LinkError, MeshEndpoint, PeerAddress};
 use crate::formation_key::FormationKey;
@@ -44,7 +44,7 @@ enum DialledBy {
 /// A device. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Device {
-    pub(super) published: Published,
+    pub(super) published: ReleasedPeer,
     pub(super) endpoint: MeshEndpoint,
     pub(super) key: FormationKey,
     pub(super) habits: PeatProtocol,

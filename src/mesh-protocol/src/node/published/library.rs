@@ -6,7 +6,7 @@ use std::time::Duration;
 use iroh::endpoint::{Connection, Incoming};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use super::{Event, Published, greeting};
+use super::{Event, ReleasedPeer, greeting};
 use crate::clock::now_ms;
 use crate::dialect::Dialect;
 use crate::endpoint::{
@@ -23,7 +23,7 @@ const REDIAL_DELAY: Duration = Duration::from_secs(1);
 /// A device that imitates peat-mesh 0.6. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Library {
-    pub(super) published: Published,
+    pub(super) published: ReleasedPeer,
     pub(super) endpoint: MeshEndpoint,
     pub(super) key: FormationKey,
     pub(super) habits: PeatMesh,
@@ -32,7 +32,7 @@ pub(super) struct Library {
 
 /// The device's entry for a peer. Dropping the value removes the peer's entry even if a newer
 /// connection has taken over; the newer connection is then read, but never written.
-struct Entry(Published, Connection);
+struct Entry(ReleasedPeer, Connection);
 
 impl Drop for Entry {
     fn drop(&mut self) {

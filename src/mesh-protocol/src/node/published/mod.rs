@@ -37,7 +37,7 @@ use crate::negentropy;
 use crate::tombstone::{Direction, Tombstone};
 use device::Device;
 use library::Library;
-use sync::{Answer, batch};
+use sync::{Reaction, batch};
 
 /// Runs a peat-mesh 0.6 device until the future is dropped, which closes all of its connections.
 pub(super) async fn run_library(
@@ -47,7 +47,7 @@ pub(super) async fn run_library(
     config: Arc<NodeConfig>,
     habits: PeatMesh,
 ) {
-    let published = Published { node, has_channels: false, offline: CancellationToken::new() };
+    let published = ReleasedPeer { node, has_channels: false, offline: CancellationToken::new() };
     let _offline = Offline(published.clone());
     Library { published, endpoint, key, config, habits }.run().await;
 }
@@ -60,14 +60,14 @@ pub(super) async fn run_device(
     config: Arc<NodeConfig>,
     habits: PeatProtocol,
 ) {
-    let published = Published { node, has_channels: true, offline: CancellationToken::new() };
+    let published = ReleasedPeer { node, has_channels: true, offline: CancellationToken::new() };
     let _offline = Offline(published.clone());
     Device { published, endpoint, key, habits, ended: Arc::default() }.run(&config.peers).await;
 }
 
 /// The behavior that all imitated library versions share. Cheap to clone.
 #[derive(Clone, Debug)]
-struct Published {
+struct ReleasedPeer {
     node: NodeHandle,
     /// Whether documents are sent in batches, on one stream per peer.
     has_channels: bool,
@@ -75,7 +75,7 @@ struct Published {
 }
 
 /// Stops a device's background tasks and closes its connections when dropped.
-struct Offline(Published);
+struct Offline(ReleasedPeer);
 
 impl Drop for Offline {
     fn drop(&mut self) {
@@ -84,7 +84,7 @@ impl Drop for Offline {
     }
 }
 
-impl Published {
+impl ReleasedPeer {
     /// Spawns a task that stops when the device goes offline.
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         tokio::spawn(self.offline.clone().run_until_cancelled_owned(work));
@@ -133,15 +133,15 @@ impl Published {
     async fn work_on(&self, peer: &EndpointId, frame: &Frame) {
         let answer = self.node.lock().take(peer, frame);
         match answer {
-            Answer::Nothing => {}
-            Answer::Frame(frame) => {
+            Reaction::Nothing => {}
+            Reaction::Frame(frame) => {
                 // The reply is lost if the peer has no entry.
                 if !self.send(peer, frame).await {
                     self.node.lock().counts.dropped += 1;
                 }
             }
-            Answer::Everything => self.send_everything(peer).await,
-            Answer::PassOn(tombstone) => self.spread(&tombstone, Some(peer)).await,
+            Reaction::Everything => self.send_everything(peer).await,
+            Reaction::PassOn(tombstone) => self.spread(&tombstone, Some(peer)).await,
         }
     }
 

@@ -15,7 +15,7 @@ use crate::tombstone::Tombstone;
 
 /// The reaction to a received frame.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum Reaction {
     /// The peer expects no reply, or can't get one.
     Nothing,
     /// A reply about the same document.
@@ -61,14 +61,16 @@ impl Replica {
     }
 
     /// Handles a frame, and returns the reaction.
-    pub(super) fn take(&mut self, from: &EndpointId, frame: &Frame) -> Answer {
+    pub(super) fn take(&mut self, from: &EndpointId, frame: &Frame) -> Reaction {
         match frame.kind {
             FrameKind::DeltaSync => {
-                return self.take_message(from, frame).map_or(Answer::Nothing, Answer::Frame);
+                return self.take_message(from, frame).map_or(Reaction::Nothing, Reaction::Frame);
             }
             FrameKind::StateSnapshot => self.take_snapshot(frame),
             FrameKind::Tombstone => match Tombstone::decode(&frame.payload) {
-                Ok(tombstone) if self.bury(tombstone.clone()) => return Answer::PassOn(tombstone),
+                Ok(tombstone) if self.bury(tombstone.clone()) => {
+                    return Reaction::PassOn(tombstone);
+                }
                 Ok(_) => {}
                 Err(error) => self.malformed(&frame.key, &error),
             },
@@ -79,13 +81,13 @@ impl Replica {
                 Err(error) => self.malformed(&frame.key, &error),
             },
             // Gateways send only the empty list.
-            FrameKind::NegentropyInit => return Answer::Everything,
+            FrameKind::NegentropyInit => return Reaction::Everything,
             FrameKind::NegentropyResponse | FrameKind::TombstoneAck => {}
             FrameKind::WindowedHistory | FrameKind::NegentropyRequest | FrameKind::SyncBatch => {
                 self.counts.malformed += 1;
             }
         }
-        Answer::Nothing
+        Reaction::Nothing
     }
 
     /// Applies a sync message and returns the reply. The document is stored even if nothing changed.

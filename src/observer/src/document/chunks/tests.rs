@@ -64,7 +64,7 @@ fn deflated(bytes: &[u8]) -> Vec<u8> {
 }
 
 fn changes_of(blob: &[u8]) -> Result<Vec<Change>, ChunkError> {
-    changes(blob, &mut Allowance::default())
+    changes(blob, &mut DecodeBudget::default())
 }
 
 /// Builds the columns of `rows` operations that set the same root key to null.
@@ -193,7 +193,7 @@ fn duplicate_columns_and_actors_are_rejected() {
 #[test]
 fn many_chunks_of_one_message_share_its_limits() {
     let one = chunk(1, &change_body(&puts(1 << 20)));
-    let mut allowance = Allowance::default();
+    let mut allowance = DecodeBudget::default();
     let taken = (0..100).take_while(|_| {
         let (chunk, _) = split(&one).unwrap();
         allowance.cover(chunk.kind, chunk.body).is_ok()

@@ -1,0 +1,270 @@
+//! How a node with a new data directory bootstraps or joins a cluster.
+//!
+//! ```text
+//!  PEAT_BOOTSTRAP=wait   waits for an operator: cluster init, cluster join, or cluster add elsewhere
+//!  PEAT_JOIN             sends a join request to existing members
+//!  PEAT_DISCOVER         expect-N: all nodes that the names resolve to must be new
+//!  PEAT_INITIAL_PEERS    all listed nodes must be new
+//!  nothing               a single-node cluster
+//! ```
+
+pub(super) mod initial_members;
+
+use std::time::Duration;
+
+use peat_gateway_state::outcome::{RefusalKind, code as state_code};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::core::Core;
+use super::departure::Exit;
+use super::handshake::HandshakeClient;
+use super::membership::message::answer_from_wire;
+use super::membership::request::ChangeResult;
+use super::readiness::{Readiness, ready};
+use crate::config::ClusterConfig;
+use crate::error::StartError;
+use crate::membership::{Founders, MembershipError, code};
+use crate::wire::stored::member_to_stored;
+use initial_members::{Bootstrap, BootstrapOutcome, Seeds};
+
+/// Delay between rounds of join requests.
+const JOIN_PAUSE: Duration = Duration::from_millis(500);
+/// The reason for waiting is logged once every this many rounds.
+const ROUNDS_PER_LOG: u32 = 10;
+
+/// How a new node is configured to bootstrap or join its cluster.
+pub(super) enum BootstrapMode {
+    Alone,
+    Together(Seeds),
+    Join(Vec<String>),
+    Wait,
+}
+
+impl BootstrapMode {
+    /// Reads the configuration.
+    ///
+    /// # Errors
+    /// The configuration names other nodes, but this node can't be reached or isn't in the list.
+    pub(super) fn of(config: &ClusterConfig) -> Result<Self, StartError> {
+        let membership = &config.membership;
+        let listed = if config.initial_peers.is_empty() {
+            Vec::new()
+        } else {
+            initial_members::first_members(&config.initial_peers, &config.peer_address)?
+        };
+        let several = !membership.join.is_empty()
+            || !membership.discover.is_empty()
+            || membership.wait
+            || listed.len() > 1;
+        if config.peer_bind.is_none() && several {
+            return Err(StartError::Bootstrap(
+                "the configuration names other nodes, but this node has no peer listener; set its \
+                 peer bind address"
+                    .to_owned(),
+            ));
+        }
+        Ok(if membership.wait { Self::Wait } else { Self::at_once(config, listed) })
+    }
+
+    fn at_once(config: &ClusterConfig, mut listed: Vec<String>) -> Self {
+        let membership = &config.membership;
+        if !membership.join.is_empty() {
+            return Self::Join(membership.join.clone());
+        }
+        if !membership.discover.is_empty() {
+            let names = membership.discover.clone();
+            return Self::Together(Seeds::Named { names, expect: membership.expect });
+        }
+        if listed.len() <= 1 {
+            return Self::Alone;
+        }
+        let begins = (listed[0] != config.peer_address).then(|| listed[0].clone());
+        listed.retain(|address| *address != config.peer_address);
+        Self::Together(Seeds::Listed { others: listed, begins })
+    }
+}
+
+/// Bootstraps or joins in the background. A permanent failure shuts the node down.
+pub(super) async fn run(
+    founding: BootstrapMode,
+    founder: Bootstrapper<'_>,
+    failure: watch::Sender<Option<String>>,
+    shutdown: CancellationToken,
+) {
+    let work = async {
+        match founding {
+            BootstrapMode::Together(seeds) => match founder.bootstrap.run(seeds).await? {
+                BootstrapOutcome::Made => Ok(()),
+                BootstrapOutcome::Join(addresses) => founder.join_cluster(&addresses).await,
+            },
+            BootstrapMode::Join(addresses) => founder.join_cluster(&addresses).await,
+            BootstrapMode::Alone | BootstrapMode::Wait => Ok(()),
+        }
+    };
+    tokio::select! {
+        () = shutdown.cancelled() => {}
+        done = work => if let Err(error) = done {
+            tracing::error!(%error, "failed to bootstrap or join a cluster");
+            failure.send_replace(Some(error.to_string()));
+        }
+    }
+}
+
+/// Bootstraps or joins a cluster for a new node.
+pub(crate) struct Bootstrapper<'a> {
+    pub(crate) core: &'a Core,
+    pub(crate) readiness: &'a Readiness,
+    pub(crate) introductions: &'a HandshakeClient,
+    pub(crate) exit: &'a Exit,
+    pub(crate) bootstrap: Bootstrap<'a>,
+    pub(crate) other_founders: &'a Option<Vec<String>>,
+    pub(crate) apply_lag_max: u64,
+}
+
+impl Bootstrapper<'_> {
+    /// Sends join requests until a member has admitted this node and the log arrives.
+    async fn join_cluster(&self, addresses: &[String]) -> Result<(), StartError> {
+        let mut rounds = 0;
+        while !self.core.raft.is_initialized().await.unwrap_or(false) {
+            let missing = match self.ask_to_join(addresses).await? {
+                Ok(()) => "the log from the leader".to_owned(),
+                Err(missing) => missing,
+            };
+            let waits_for = format!("this node is waiting for {missing}");
+            if rounds % ROUNDS_PER_LOG == 0 {
+                tracing::info!("{waits_for}");
+            }
+            rounds += 1;
+            self.readiness.waits_for(Some(waits_for));
+            tokio::time::sleep(JOIN_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Sends a join request to each address once. The inner error describes what is missing.
+    async fn ask_to_join(&self, addresses: &[String]) -> Result<Result<(), String>, StartError> {
+        // A member's response is more informative than a failure to reach another address.
+        let (mut answered, mut missing) = (None, String::new());
+        for address in addresses {
+            let found = match self.introductions.identify(address).await {
+                Ok(found) => found,
+                Err(why) => {
+                    missing = why;
+                    continue;
+                }
+            };
+            if found.node_id == self.core.node_id().0 {
+                missing = format!("a member: {address} is this node itself");
+                continue;
+            }
+            let Some(cluster_id) = found.cluster_id.filter(|_| !found.members.is_empty()) else {
+                missing = format!("{address}, which doesn't belong to a cluster yet");
+                continue;
+            };
+            let own = initial_members::adopt_here(self.core, cluster_id).await?;
+            if own != cluster_id {
+                return Err(StartError::Bootstrap(format!(
+                    "this data directory belongs to cluster {}, but the node at {address} belongs to cluster {}; \
+                     empty the directory to join that cluster, or correct PEAT_JOIN",
+                    hex::encode(own),
+                    hex::encode(cluster_id)
+                )));
+            }
+            let member = member_to_stored(self.core.node_id().0, &self.core.member);
+            let asked =
+                self.introductions.join(address, cluster_id, member, self.core.boot_id).await;
+            answered = Some(match asked.map(answer_from_wire) {
+                Ok(ChangeResult::Changed(_)) => return Ok(Ok(())),
+                Ok(ChangeResult::Refused(refusal)) if refusal.code == state_code::NODE_REMOVED => {
+                    self.exit.leave(self.core).await;
+                    return Ok(Err(refusal.detail));
+                }
+                Ok(ChangeResult::Refused(refusal)) => refusal.detail,
+                Ok(ChangeResult::Nothing(why) | ChangeResult::Unknown(why)) => {
+                    format!("{address}: {why}")
+                }
+                Ok(ChangeResult::NotLeader(_)) => format!("{address}: no leader is known"),
+                Err(status) => format!("{address}: {}", status.message()),
+            });
+        }
+        Ok(Err(answered.unwrap_or_else(|| self.without_members(missing))))
+    }
+
+    /// Describes what is missing when no member responds. The last member may have exited while this node was
+    /// joining, in which case the orchestrator knows what an operator can do.
+    fn without_members(&self, missing: String) -> String {
+        let orchestrator = self.bootstrap.config.orchestrator.as_ref();
+        match orchestrator.map(|founders| founders.borrow().clone()) {
+            Some(Founders::Nobody(reason)) => format!("{reason}; {missing}"),
+            Some(Founders::Named(_)) | None => missing,
+        }
+    }
+
+    /// Bootstraps the configured cluster at an operator's request.
+    pub(crate) async fn found_cluster(&self, timeout: Duration) -> Result<(), MembershipError> {
+        self.check_waiting().await?;
+        let made = async {
+            match self.other_founders.clone() {
+                Some(others) => {
+                    let seeds = Seeds::Listed { others, begins: None };
+                    match self.bootstrap.run(seeds).await? {
+                        BootstrapOutcome::Made => Ok(()),
+                        BootstrapOutcome::Join(addresses) => self.join_cluster(&addresses).await,
+                    }
+                }
+                None => initial_members::alone(self.core).await,
+            }
+        };
+        self.operators_word(made, timeout).await
+    }
+
+    /// Joins a cluster at an operator's request.
+    pub(crate) async fn join_on_order(
+        &self,
+        addresses: &[String],
+        timeout: Duration,
+    ) -> Result<(), MembershipError> {
+        self.check_waiting().await?;
+        self.operators_word(self.join_cluster(addresses), timeout).await
+    }
+
+    async fn check_waiting(&self) -> Result<(), MembershipError> {
+        if !self.core.raft.is_initialized().await.unwrap_or(true) {
+            return Ok(());
+        }
+        let cluster = self.core.cluster_id().map(hex::encode).unwrap_or_default();
+        Err(MembershipError::refused(
+            RefusalKind::Conflict,
+            code::ALREADY_IN_A_CLUSTER,
+            format!(
+                "this node belongs to cluster {cluster}; to move it, remove it from that cluster and \
+                 start it with an empty data directory"
+            ),
+        ))
+    }
+
+    /// Applies a timeout to an operator's request. Progress is durable, so the request can be retried.
+    async fn operators_word(
+        &self,
+        work: impl Future<Output = Result<(), StartError>>,
+        timeout: Duration,
+    ) -> Result<(), MembershipError> {
+        match tokio::time::timeout(timeout, work).await {
+            Ok(Ok(())) => {
+                self.readiness.waits_for(None);
+                Ok(())
+            }
+            Ok(Err(error)) => Err(MembershipError::refused(
+                RefusalKind::Conflict,
+                code::FOREIGN_CLUSTER,
+                error.to_string(),
+            )),
+            Err(_) => Err(MembershipError::Unavailable(
+                ready(self.core, self.readiness, self.apply_lag_max)
+                    .err()
+                    .unwrap_or_else(|| "timed out".to_owned()),
+            )),
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! The leader's handling of an announcement, which detects removed, copied and moved members.
+
+use std::collections::BTreeMap;
+use std::sync::PoisonError;
+
+use peat_gateway_state::command::MembershipChange;
+use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::outcome::RefusalKind;
+
+use super::change::{Changes, Members, MembershipContext, Plan, record_of};
+use super::request::{Announcement, ChangeResult};
+use super::validation::{duplicate, refused};
+use crate::membership::code;
+use crate::raft::Member;
+
+impl Members<'_> {
+    /// Validates a member's announcement. Returns a plan if the member's name or addresses have
+    /// changed.
+    pub(super) async fn hear(
+        &self,
+        standing: &MembershipContext,
+        announced: Announcement,
+    ) -> Result<Option<Plan>, ChangeResult> {
+        let node = announced.node_id;
+        let Some(known) = standing.member(node) else {
+            self.check_not_removed(node)?;
+            return Err(refused(
+                RefusalKind::Conflict,
+                code::NOT_A_MEMBER,
+                format!(
+                    "node {} is not a member of this cluster; to add it, run: peat-gateway cluster join",
+                    NodeId(node)
+                ),
+            ));
+        };
+        self.check_not_copied(&announced, known).await?;
+        let member = Member { learner_only: known.learner_only, ..announced.member.clone() };
+        if member == *known {
+            return Ok(None);
+        }
+        if node != self.core.node_id().0 {
+            self.check_reachable(&announced).await?;
+        }
+        Ok(Some(Plan {
+            record: MembershipChange::Update(record_of(node, &member)),
+            changes: Changes::SetNodes(BTreeMap::from([(node, member)])),
+            node,
+        }))
+    }
+
+    /// Rejects the later of two processes with the same ID.
+    async fn check_not_copied(
+        &self,
+        announced: &Announcement,
+        known: &Member,
+    ) -> Result<(), ChangeResult> {
+        let node = announced.node_id;
+        if node == self.core.node_id().0 {
+            return match announced.boot_id == self.core.boot_id {
+                true => Ok(()),
+                false => Err(duplicate(node, &self.core.member.peer_address)),
+            };
+        }
+        let seen =
+            self.state.boots.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied();
+        if seen == Some(announced.boot_id) {
+            return Ok(());
+        }
+        self.check_gone(announced, known).await?;
+        let mut boots = self.state.boots.lock().unwrap_or_else(PoisonError::into_inner);
+        boots.insert(node, announced.boot_id);
+        Ok(())
+    }
+
+    /// Rejects a process that runs from a copy of the leader's data directory. Such a process considers
+    /// itself the leader, and so never announces itself to the real leader.
+    pub(super) async fn check_is_not_leaders_copy(
+        &self,
+        announced: &Announcement,
+    ) -> Result<(), ChangeResult> {
+        let node = announced.node_id;
+        if self.core.leader() != Some(NodeId(node)) {
+            return Ok(());
+        }
+        match self.core.membership().membership().get_node(&node) {
+            Some(known) => self.check_gone(announced, known).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Rejects a process if another one with the same ID is running at the member's known address.
+    async fn check_gone(
+        &self,
+        announced: &Announcement,
+        known: &Member,
+    ) -> Result<(), ChangeResult> {
+        let node = announced.node_id;
+        // If there is no response, or a different node responds, the earlier process is gone.
+        if let Ok(found) = self.introductions.identify(&known.peer_address).await
+            && found.node_id == node
+            && found.boot_id != announced.boot_id
+        {
+            tracing::error!(
+                node = %NodeId(node),
+                known = known.peer_address,
+                other = announced.member.peer_address,
+                "two processes are running with copies of one data directory; rejecting the later one"
+            );
+            return Err(duplicate(node, &known.peer_address));
+        }
+        Ok(())
+    }
+}

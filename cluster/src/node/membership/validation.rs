@@ -1,0 +1,110 @@
+//! The checks that a node must pass to become a member or change its address.
+
+use peat_gateway_state::ids::NodeId;
+use peat_gateway_state::outcome::{Refusal, RefusalKind, code as state_code};
+use peat_gateway_state::query;
+
+use super::change::{Members, MembershipContext};
+use super::request::{Announcement, ChangeResult};
+use crate::membership::code;
+use crate::node::handshake::IdentifiedNode;
+
+pub(super) fn refused(kind: RefusalKind, code: &str, detail: impl Into<String>) -> ChangeResult {
+    ChangeResult::Refused(Refusal::new(kind, code, detail))
+}
+
+impl Members<'_> {
+    /// Rejects a current or former member.
+    pub(super) fn check_newcomer(
+        &self,
+        standing: &MembershipContext,
+        node: u64,
+    ) -> Result<(), ChangeResult> {
+        self.check_not_removed(node)?;
+        if standing.member(node).is_some() {
+            let detail = format!("node {} is already a member", NodeId(node));
+            return Err(refused(RefusalKind::Conflict, code::ALREADY_MEMBER, detail));
+        }
+        Ok(())
+    }
+
+    /// Rejects a node whose build is too old or too new for the cluster.
+    pub(super) fn check_version(&self, found: &IdentifiedNode) -> Result<(), ChangeResult> {
+        self.versions.admits_version(found.versions).map_err(|why| {
+            let detail = format!("could not add the node at {}: {why}", found.address);
+            refused(RefusalKind::Conflict, code::UNSUPPORTED_VERSION, detail)
+        })
+    }
+
+    pub(super) fn check_not_removed(&self, node: u64) -> Result<(), ChangeResult> {
+        let removed = query::removed_node(&self.core.store.view(), NodeId(node));
+        match removed.map_err(|error| ChangeResult::Nothing(error.to_string()))? {
+            None => Ok(()),
+            Some(_) => Err(refused(
+                RefusalKind::Conflict,
+                state_code::NODE_REMOVED,
+                format!(
+                    "node {} was removed and can't rejoin with the same ID; empty its data directory \
+                     and join it as a new node: peat-gateway cluster join",
+                    NodeId(node)
+                ),
+            )),
+        }
+    }
+
+    /// Rejects a node that isn't reachable at its advertised address.
+    pub(super) async fn check_reachable(&self, node: &Announcement) -> Result<(), ChangeResult> {
+        let address = &node.member.peer_address;
+        let why = match self.introductions.identify(address).await {
+            Ok(found) if found.node_id == node.node_id && found.boot_id == node.boot_id => {
+                return self.check_version(&found);
+            }
+            Ok(found) if found.node_id == node.node_id => {
+                return Err(duplicate(node.node_id, address));
+            }
+            Ok(found) => format!("{address}: node {} responded instead", NodeId(found.node_id)),
+            Err(why) => why,
+        };
+        Err(refused(
+            RefusalKind::Conflict,
+            code::UNREACHABLE_NODE,
+            format!(
+                "the leader can't reach node {} at its peer address {why}; correct PEAT_PEER_ADDRESS",
+                NodeId(node.node_id)
+            ),
+        ))
+    }
+}
+
+pub(super) fn check_cluster(
+    found: &IdentifiedNode,
+    belongs_to: [u8; 16],
+    own: [u8; 16],
+) -> Result<(), ChangeResult> {
+    if belongs_to == own {
+        return Ok(());
+    }
+    Err(refused(
+        RefusalKind::Conflict,
+        code::FOREIGN_CLUSTER,
+        format!(
+            "the node at {} belongs to cluster {}; stop it, empty its data directory, and start it \
+             with PEAT_JOIN",
+            found.address,
+            hex::encode(belongs_to)
+        ),
+    ))
+}
+
+/// Returns the rejection for a second process with the same ID.
+pub(super) fn duplicate(node: u64, address: &str) -> ChangeResult {
+    refused(
+        RefusalKind::Conflict,
+        code::DUPLICATE_NODE,
+        format!(
+            "node {} is already running at {address}: this data directory is a copy. Stop this process, \
+             empty its data directory, and join it as a new node: peat-gateway cluster join",
+            NodeId(node)
+        ),
+    )
+}

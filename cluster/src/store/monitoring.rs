@@ -1,0 +1,98 @@
+//! Store methods for a node's background monitors: corruption, state hashes and log size.
+
+use std::io;
+
+use peat_gateway_state::ids::Hash32;
+use tokio::sync::watch;
+
+use super::Store;
+use super::error::StoreError;
+use super::flusher::MarkChange;
+use super::log_metadata::LogWrite;
+
+/// Minimum number of bytes between two samples of [`Store::measure_log`].
+const MARK_BYTES: u64 = 1 << 20;
+
+impl Store {
+    /// Watches for corruption detected by a reader.
+    pub(crate) fn damage(&self) -> watch::Receiver<Option<String>> {
+        self.core.database.damage.watch()
+    }
+
+    /// Permanently takes the data directory out of service. Durable on return. Blocks.
+    ///
+    /// # Errors
+    /// The disk failed. The process should stay out of service regardless.
+    pub(crate) fn take_out_of_service(&self, reason: &str) -> io::Result<()> {
+        self.core.directory.take_out_of_service(reason)
+    }
+
+    /// Appends repair advice for the cluster's size to a description of corruption.
+    pub(crate) fn with_repair(&self, what: &str) -> String {
+        self.core.with_repair(what)
+    }
+
+    /// Returns the known state hashes in index order. The last one is the newest view's.
+    pub(crate) fn state_hashes(&self) -> Vec<(u64, Hash32)> {
+        let mut hashes = self.core.checkpoints.all();
+        let now = self.state_hash();
+        hashes.retain(|(index, _)| *index < now.0);
+        hashes.push(now);
+        hashes
+    }
+
+    /// Returns the number of bytes by which the log may exceed its limit during a snapshot transfer, which
+    /// is the size of the snapshot. If the log grows faster than the snapshot is transferred, the receiver
+    /// can't catch up anyway.
+    pub(crate) fn log_allowance(&self) -> u64 {
+        self.snapshots.kept_log.allowance()
+    }
+
+    /// Records whether the log exceeds its size limit.
+    pub(crate) fn note_log_is_full(&self, is_full: bool) {
+        self.snapshots.kept_log.note_full(is_full);
+    }
+
+    /// Returns the first and last index of the log. If the log is empty, the first is greater than the last.
+    pub(crate) fn log_bounds(&self) -> (u64, u64) {
+        let log = self.core.log();
+        let last = log.last_id().map_or(0, |id| id.index);
+        (log.first.unwrap_or(last + 1), last)
+    }
+
+    /// Returns pairs of an index and the log's cumulative size up to that index, in ascending order.
+    pub(crate) fn measure_log(&self) -> Vec<(u64, u64)> {
+        let mut marks = Vec::new();
+        let (mut sum, mut marked, mut last) = (0, 0, None);
+        for (index, bytes) in self.core.database.log.sizes() {
+            sum += bytes;
+            last = Some(index);
+            if sum - marked >= MARK_BYTES {
+                marks.push((index, sum));
+                marked = sum;
+            }
+        }
+        if let Some(index) = last.filter(|_| sum > marked) {
+            marks.push((index, sum));
+        }
+        marks
+    }
+
+    /// Writes and syncs the committed position, if no append has included it yet. This lets the last
+    /// surviving node of a cluster determine which entries were acknowledged.
+    ///
+    /// # Errors
+    /// The disk failed, and the process must exit.
+    pub(crate) async fn note_committed(&self) -> Result<(), StoreError> {
+        {
+            let mut log = self.core.log();
+            let committed = log.take_committed();
+            if committed.is_none() {
+                return Ok(());
+            }
+            let write = LogWrite { committed, ..LogWrite::default() };
+            self.core.check(self.core.database.log.write(&write))?;
+        }
+        self.core.check(self.core.flusher.flush(MarkChange::None).await)
+    }
+}

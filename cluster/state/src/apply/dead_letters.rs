@@ -1,0 +1,231 @@
+//! Dead letters: events that are moved out of a sink's queue because its destination rejects them.
+//!
+//! ```text
+//!   journal row ──rejected─► dead letter ──redrive──► due ──delivered──► deleted
+//!                                 ▲                    │
+//!                                 └─── rejected again ─┘
+//! ```
+//!
+//! The command that advances the sink's cursor past an event also copies the event out of the journal, so
+//! that the journal can be trimmed up to the cursor as usual.
+
+use super::work::{ApplyContext, Decided, refuse};
+use super::{cursors, jobs, sink, staging, version};
+use crate::codec;
+use crate::command::{
+    Actor, DiscardLetters, IDENTITY_FROM, LetterReport, RedriveLetters, Refused, SettleLetters,
+    StagedLetter,
+};
+use crate::ids::{OrgId, SinkId};
+use crate::keys;
+use crate::outcome::{Outcome, RefusalKind, code};
+use crate::query;
+use crate::record::{
+    ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, HaltCause, JobTask, JournalRow, LetterChoice,
+    LetterCount, LetterState, REASON_BYTES_MAX,
+};
+use crate::space::{ReadError, Space};
+
+/// Records the outcome of a sink's rejected events.
+pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleLetters) -> Decided {
+    let SettleLetters { fence, org_id, sink_id, report } = command;
+    // The sink may have been deleted in the meantime.
+    let Some(mut cursor) = query::cursor(&work.rows, &org_id, &sink_id)? else {
+        return Ok(Outcome::Done);
+    };
+    let LetterReport { set_aside, delivered, refused } = report;
+    let mut count = cursor.letters.unwrap_or_default();
+    let mut last_row = None;
+    for event in set_aside {
+        let sequence = event.sequence;
+        let row = match &event.staged {
+            Some(staged) => staged_row(work, &org_id, staged)?.alone(sequence),
+            None => event_row(work, &org_id, sequence, &mut last_row)?,
+        };
+        if query::letter(&work.rows, &org_id, &sink_id, sequence)?.is_none() {
+            let Some(row) = row else { continue };
+            set_aside_one(work, (&org_id, &sink_id), event, &row, &mut count)?;
+        }
+        cursors::acknowledge(&mut cursor, sequence);
+    }
+    for sequence in delivered {
+        remove(work, (&org_id, &sink_id), sequence, &mut count)?;
+    }
+    for event in refused {
+        let stored = query::letter(&work.rows, &org_id, &sink_id, event.sequence)?;
+        let Some(mut letter) = stored else { continue };
+        letter.state = LetterState::Refused;
+        letter.attempts = letter.attempts.saturating_add(event.attempts);
+        letter.answer = answer(&event.answer);
+        letter.answer_headers = event.answer_headers.map(AnswerHeader::bounded);
+        letter.refused_at = Some(work.entry.now);
+        write(work, (&org_id, &sink_id), &letter)?;
+    }
+    cursor.letters = Some(count).filter(|count| count.letters > 0);
+    cursor.epoch = fence.epoch.unwrap_or(cursor.epoch);
+    cursors::write(work, (&org_id, &sink_id), cursor)?;
+    Ok(Outcome::Done)
+}
+
+/// Marks rejected dead letters as due.
+pub(super) fn redrive(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    command: &RedriveLetters,
+) -> Decided {
+    let RedriveLetters { org_id, sink_id, choice } = command;
+    let of = (org_id, sink_id);
+    jobs::finish_redrives(work, org_id)?;
+    let mut sequences = Vec::new();
+    for mut letter in chosen(work, of, choice)? {
+        if letter.state == LetterState::Refused {
+            letter.state = LetterState::Due;
+            write(work, of, &letter)?;
+            sequences.push(letter.sequence);
+        }
+    }
+    let count = sequences.len() as u64;
+    if count > 0 && version::current(&work.rows)? >= IDENTITY_FROM {
+        jobs::add(
+            work,
+            actor,
+            Some(org_id),
+            JobTask::Redrive { sink_id: sink_id.clone(), sequences },
+        )?;
+    }
+    decided(work, of, count)
+}
+
+/// Deletes dead letters.
+pub(super) fn discard(work: &mut ApplyContext<'_>, command: &DiscardLetters) -> Decided {
+    let DiscardLetters { org_id, sink_id, choice, reason } = command;
+    if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX {
+        let detail = format!("the reason must have 1 to {REASON_BYTES_MAX} bytes");
+        return refuse(RefusalKind::Invalid, code::INVALID_REASON, detail);
+    }
+    let of = (org_id, sink_id);
+    jobs::finish_redrives(work, org_id)?;
+    let letters = chosen(work, of, choice)?;
+    let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
+    let mut count = cursor.letters.unwrap_or_default();
+    for letter in &letters {
+        remove(work, of, letter.sequence, &mut count)?;
+    }
+    cursor.letters = Some(count).filter(|count| count.letters > 0);
+    cursors::write(work, of, cursor)?;
+    decided(work, of, letters.len() as u64)
+}
+
+/// Completes a redrive or a discard. Either frees capacity, so a sink that was suspended at its dead-letter
+/// limit resumes.
+fn decided(work: &mut ApplyContext<'_>, of: (&OrgId, &SinkId), letters: u64) -> Decided {
+    let sink = sink::existing(work, of.0, of.1)?;
+    if letters > 0 && sink.halt.is_some_and(|halt| halt.cause == HaltCause::LettersFull) {
+        sink::resume(work, sink)?;
+    }
+    work.effects.letters = true;
+    Ok(Outcome::Letters(letters))
+}
+
+fn staged_row(
+    work: &mut ApplyContext<'_>,
+    org: &OrgId,
+    staged: &StagedLetter,
+) -> Decided<JournalRow> {
+    let StagedLetter { app_id, document, id, parts } = staged;
+    let bytes = staging::take(work, (org, app_id, document), id, *parts)?;
+    codec::decode(&bytes).or_else(|reason| {
+        let detail = format!("what is staged as {id} is no journal row: {reason}");
+        refuse(RefusalKind::Invalid, code::INVALID_STAGED_BYTES, detail)
+    })
+}
+
+fn chosen(
+    work: &ApplyContext<'_>,
+    (org, sink): (&OrgId, &SinkId),
+    choice: &LetterChoice,
+) -> Decided<Vec<DeadLetter>> {
+    sink::existing(work, org, sink)?;
+    let mut letters = query::letters(&work.rows, org, sink, None, usize::MAX)?;
+    letters.retain(|letter| choice.matches(letter));
+    Ok(letters)
+}
+
+/// Returns a journal row that contains only this event; `None` if it is no longer in the journal.
+/// Consecutive events share rows, so the last row read is cached.
+fn event_row(
+    work: &ApplyContext<'_>,
+    org: &OrgId,
+    sequence: u64,
+    last: &mut Option<JournalRow>,
+) -> Result<Option<JournalRow>, ReadError> {
+    if let Some(event) = last.as_ref().and_then(|row| row.alone(sequence)) {
+        return Ok(Some(event));
+    }
+    *last = query::journal_row(&work.rows, org, sequence)?;
+    Ok(last.as_ref().and_then(|row| row.alone(sequence)))
+}
+
+fn set_aside_one(
+    work: &mut ApplyContext<'_>,
+    of: (&OrgId, &SinkId),
+    event: Refused,
+    row: &JournalRow,
+    count: &mut LetterCount,
+) -> Decided<()> {
+    let encoded = codec::encode(row);
+    let bytes = encoded.len() as u64;
+    if !count.has_room(bytes) {
+        let detail = format!(
+            "the sink '{}/{}' has {} dead letters and no room for more: redrive or discard some",
+            of.0, of.1, count.letters
+        );
+        return refuse(RefusalKind::TooMany, code::DEAD_LETTERS_FULL, detail);
+    }
+    let Some((sequence, stored)) = row.clone().into_events(of.0, event.sequence).next() else {
+        return Ok(());
+    };
+    count.letters += 1;
+    count.bytes += bytes;
+    let was_tried = event.attempts > 0;
+    let letter = DeadLetter {
+        sequence,
+        app_id: stored.app_id,
+        document: stored.document,
+        event_id: stored.event_id,
+        state: if was_tried { LetterState::Refused } else { LetterState::Due },
+        attempts: event.attempts,
+        answer: answer(&event.answer),
+        answer_headers: event.answer_headers.map(AnswerHeader::bounded),
+        set_aside_at: work.entry.now,
+        refused_at: was_tried.then_some(work.entry.now),
+        bytes,
+    };
+    work.rows.put(Space::LetterEvent, keys::letter(of.0, of.1, sequence), encoded)?;
+    write(work, of, &letter)
+}
+
+fn remove(
+    work: &mut ApplyContext<'_>,
+    of: (&OrgId, &SinkId),
+    sequence: u64,
+    count: &mut LetterCount,
+) -> Decided<()> {
+    let Some(letter) = query::letter(&work.rows, of.0, of.1, sequence)? else { return Ok(()) };
+    for space in [Space::Letter, Space::LetterEvent] {
+        work.rows.delete(space, keys::letter(of.0, of.1, sequence))?;
+    }
+    count.letters = count.letters.saturating_sub(1);
+    count.bytes = count.bytes.saturating_sub(letter.bytes);
+    Ok(())
+}
+
+fn write(work: &mut ApplyContext<'_>, of: (&OrgId, &SinkId), letter: &DeadLetter) -> Decided<()> {
+    let key = keys::letter(of.0, of.1, letter.sequence);
+    Ok(work.rows.put_record(Space::Letter, key, letter)?)
+}
+
+fn answer(text: &str) -> String {
+    let end = text.floor_char_boundary(ANSWER_BYTES_MAX.min(text.len()));
+    text.get(..end).unwrap_or_default().to_owned()
+}

@@ -1,0 +1,190 @@
+//! Deadlines: expiring certificates, and purging old certificates and requests.
+//!
+//! `apply` has no timer. Instead, the next command that checks a formation's limits processes the
+//! formation's deadlines up to the command's timestamp. Each certificate has one deadline row, keyed by
+//! the time at which it next expires or is purged.
+
+use super::{FormationScope, request_rows};
+use crate::apply::work::ApplyContext;
+use crate::ids::PublicKey;
+use crate::keys;
+use crate::query;
+use crate::record::{CERTIFICATE_RETENTION_MS, Certificate, Due, EnrollmentCounters};
+use crate::space::{ReadError, Reader, Space};
+
+/// Maximum number of certificates, and of requests, that one command purges. A command adds at most one, so
+/// a backlog shrinks. Expiration has no such limit, because quotas must be exact; the quota itself bounds
+/// the number of expirations.
+const FORGOTTEN_PER_COMMAND_MAX: usize = 64;
+
+/// Minimum interval between purges of old certificates and requests, in ms. Scanning on every command would
+/// cost more than keeping the rows.
+const FORGET_INTERVAL_MS: u64 = 60_000;
+
+/// Expires and removes a formation's due certificates and requests. Returns the counters; a caller
+/// that changes the counters must write them again.
+pub(super) fn settle(
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
+) -> Result<EnrollmentCounters, ReadError> {
+    let mut counters = query::enrollment_counters(&work.rows, place.org, place.app)?;
+    let now = work.entry.now;
+    if counters.expired_until >= now {
+        return Ok(counters);
+    }
+    let expired = due(work, place, Due::Expiry, (counters.expired_until, now), usize::MAX)?;
+    for (time, node) in expired {
+        let FormationScope { org, app } = place;
+        let key = keys::enrollment_due(org, app, Due::Expiry, time, &node);
+        work.rows.delete(Space::EnrollmentDue, key)?;
+        let forget = time.saturating_add(CERTIFICATE_RETENTION_MS);
+        let key = keys::enrollment_due(org, app, Due::ForgetCertificate, forget, &node);
+        work.rows.put(Space::EnrollmentDue, key, Vec::new())?;
+        counters.certificates = counters.certificates.saturating_sub(1);
+    }
+    counters.expired_until = now;
+    let ripe = |done_until: u64| done_until.saturating_add(FORGET_INTERVAL_MS) <= now;
+    if ripe(counters.certificates_forgotten_until) {
+        forget_certificates(work, place, &mut counters)?;
+    }
+    if ripe(counters.requests_forgotten_until) {
+        forget_requests(work, place, &mut counters)?;
+    }
+    place.write_counters(work, &counters)?;
+    Ok(counters)
+}
+
+fn forget_certificates(
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
+    counters: &mut EnrollmentCounters,
+) -> Result<(), ReadError> {
+    let now = work.entry.now;
+    let until = &mut counters.certificates_forgotten_until;
+    let old = due(work, place, Due::ForgetCertificate, (*until, now), FORGOTTEN_PER_COMMAND_MAX)?;
+    *until = done_until(&old, now);
+    for (time, node) in old {
+        let FormationScope { org, app } = place;
+        let row = keys::enrollment_due(org, app, Due::ForgetCertificate, time, &node);
+        work.rows.delete(Space::EnrollmentDue, row)?;
+        let node = crate::ids::MeshNodeId::from_trusted(node);
+        if let Some(certificate) = query::certificate(&work.rows, org, app, &node)? {
+            place.remove(work, &certificate)?;
+        }
+    }
+    Ok(())
+}
+
+fn forget_requests(
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
+    counters: &mut EnrollmentCounters,
+) -> Result<(), ReadError> {
+    let now = work.entry.now;
+    let from = counters.requests_forgotten_until;
+    counters.requests_forgotten_until = now;
+    for kind in [Due::ForgetRequest, Due::ForgetDenied] {
+        let old = due(work, place, kind, (from, now), FORGOTTEN_PER_COMMAND_MAX)?;
+        let until = &mut counters.requests_forgotten_until;
+        *until = done_until(&old, now).min(*until);
+        forget_these(work, place, old, counters)?;
+    }
+    Ok(())
+}
+
+/// Purges the denied request that would expire next.
+pub(super) fn forget_oldest_denied(
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
+    counters: &mut EnrollmentCounters,
+) -> Result<(), ReadError> {
+    let all = (counters.requests_forgotten_until, u64::MAX);
+    let oldest = due(work, place, Due::ForgetDenied, all, 1)?;
+    forget_these(work, place, oldest, counters)
+}
+
+fn forget_these(
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
+    found: Vec<(u64, String)>,
+    counters: &mut EnrollmentCounters,
+) -> Result<(), ReadError> {
+    for (_, subject) in found {
+        let Some(subject) = PublicKey::from_hex(&subject) else { continue };
+        let request = query::enrollment_request(&work.rows, place.org, place.app, &subject)?;
+        if let Some(request) = request {
+            request_rows::remove(work, place, &request, counters)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the time up to which all due rows were found. After a full page, more rows with the last
+/// row's time may remain.
+fn done_until(found: &[(u64, String)], now: u64) -> u64 {
+    match found.last() {
+        Some((time, _)) if found.len() == FORGOTTEN_PER_COMMAND_MAX => time.saturating_sub(1),
+        _ => now,
+    }
+}
+
+/// Returns the deadlines of one kind after `from` and up to `until`, oldest first.
+fn due(
+    work: &ApplyContext<'_>,
+    place: FormationScope<'_>,
+    due: Due,
+    (from, until): (u64, u64),
+    most: usize,
+) -> Result<Vec<(u64, String)>, ReadError> {
+    let (start, end) = keys::enrollment_due_range(place.org, place.app, due, from, until);
+    let mut found = Vec::new();
+    if start < end {
+        work.rows.scan(Space::EnrollmentDue, &start, &end, false, &mut |key, _| {
+            found.extend(keys::due_of(key));
+            found.len() < most
+        })?;
+    }
+    Ok(found)
+}
+
+/// Returns the time and kind of a certificate's next deadline; `None` if it stays valid indefinitely.
+fn next(certificate: &Certificate, now: u64) -> Option<(u64, Due)> {
+    let forgotten =
+        |ended: u64| (ended.saturating_add(CERTIFICATE_RETENTION_MS), Due::ForgetCertificate);
+    match (certificate.revoked_at, certificate.expires_at) {
+        (Some(revoked), _) => Some(forgotten(revoked)),
+        (None, 0) => None,
+        (None, expires) if expires <= now => Some(forgotten(expires)),
+        (None, expires) => Some((expires, Due::Expiry)),
+    }
+}
+
+/// Writes the row for a certificate's next deadline. The node must not have such a row: either the node is
+/// new, or [`unschedule`] was called.
+pub(super) fn schedule(
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
+    certificate: &Certificate,
+) {
+    if let Some((time, due)) = next(certificate, work.entry.now) {
+        let node = certificate.node_id.as_str();
+        let key = keys::enrollment_due(place.org, place.app, due, time, node);
+        work.rows.put_fresh(Space::EnrollmentDue, key, Vec::new());
+    }
+}
+
+/// Deletes a certificate's deadline row. Call only after [`settle`], which brings that row up to date.
+pub(super) fn unschedule(
+    work: &mut ApplyContext<'_>,
+    place: FormationScope<'_>,
+    certificate: &Certificate,
+) -> Result<(), ReadError> {
+    match next(certificate, work.entry.now) {
+        Some((time, due)) => {
+            let node = certificate.node_id.as_str();
+            let key = keys::enrollment_due(place.org, place.app, due, time, node);
+            work.rows.delete(Space::EnrollmentDue, key)
+        }
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,166 @@
+//! A sink's attempt log. Collects attempts and failures and reports them to the cluster, so that any node can
+//! serve them.
+//!
+//! Delivery never blocks on a report. If the leader is killed, its unreported attempts are lost from the log.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::command::SinkNews;
+use peat_gateway_state::record::{
+    ANSWER_BYTES_MAX, ATTEMPTS_KEPT, Attempt, HaltCause, Sink, Trouble,
+};
+use tokio::sync::Notify;
+
+use super::journal::{Journal, WorkError};
+use super::milliseconds;
+use super::sinks::{Delivery, Failure, Receipt, SinkType};
+
+/// A sink is disabled after its destination has been failing for this long (five days).
+pub const FAILING_MS_MAX: u64 = 5 * 86_400_000;
+/// Minimum interval between reports for one sink.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Collects one sink's attempts and failures until they are reported.
+pub(crate) struct AttemptLog {
+    sink: Sink,
+    page: Mutex<PendingReport>,
+    written: Notify,
+}
+
+#[derive(Default)]
+struct PendingReport {
+    attempts: VecDeque<Attempt>,
+    trouble: Option<Trouble>,
+    halt: Option<HaltCause>,
+}
+
+impl AttemptLog {
+    /// Creates an attempt log from the stored failure, so that a leader change doesn't reset the five-day
+    /// limit.
+    pub(crate) fn new(sink: Sink, trouble: Option<Trouble>) -> Self {
+        Self {
+            sink,
+            page: Mutex::new(PendingReport { trouble, ..PendingReport::default() }),
+            written: Notify::new(),
+        }
+    }
+
+    /// Records an attempt.
+    pub(crate) fn tried(&self, attempt: Attempt) {
+        self.write(|page| {
+            if page.attempts.len() == ATTEMPTS_KEPT {
+                page.attempts.pop_front();
+            }
+            page.attempts.push_back(attempt);
+        });
+    }
+
+    /// Records that the destination is failing, and the delay until the next attempt.
+    pub(crate) fn failing(&self, failure: &Failure, delay: Duration) {
+        let now = unix_ms();
+        self.write(|page| {
+            let since = page.trouble.as_ref().map_or(now, |trouble| trouble.since);
+            let (status, reason) = (failure.status, shortened(&failure.reason));
+            page.trouble =
+                Some(Trouble { since, status, reason, next_try_at: now + milliseconds(delay) });
+            if now.saturating_sub(since) >= FAILING_MS_MAX {
+                page.halt.get_or_insert(HaltCause::Failing);
+            }
+        });
+    }
+
+    /// Clears the destination's failure state.
+    pub(crate) fn recovered(&self) {
+        if self.page().trouble.take().is_some() {
+            self.written.notify_one();
+        }
+    }
+
+    /// Requests that the cluster halt the sink.
+    pub(crate) fn halt(&self, cause: HaltCause) {
+        self.write(|page| page.halt = Some(cause));
+    }
+
+    /// Reports new entries to the cluster until the future is dropped.
+    pub(crate) async fn report<J: Journal>(&self, journal: &J) -> ! {
+        let request = SinkType::read(&self.sink.sink_type)
+            .map(|settings| shortened(&settings.kind().request()));
+        let request = request.unwrap_or_default();
+        loop {
+            self.written.notified().await;
+            if let Err(error) = self.report_once(journal, &request).await {
+                tracing::debug!(sink = %self.sink.sink_id, %error, "failed to report sink status");
+                self.written.notify_one();
+            }
+            tokio::time::sleep(REPORT_INTERVAL).await;
+        }
+    }
+
+    async fn report_once<J: Journal>(&self, journal: &J, request: &str) -> Result<(), WorkError> {
+        let (news, halt) = {
+            let mut page = self.page();
+            let attempts = page
+                .attempts
+                .drain(..)
+                .map(|attempt| Attempt { request: request.to_owned(), ..attempt })
+                .collect();
+            (SinkNews::Tried { attempts, trouble: page.trouble.clone() }, page.halt.take())
+        };
+        journal.report(&self.sink, news).await?;
+        // If the halt fails to commit, it is requested again for as long as its cause persists.
+        match halt {
+            Some(cause) => halt_sink(journal, &self.sink, cause).await,
+            None => Ok(()),
+        }
+    }
+
+    fn write(&self, change: impl FnOnce(&mut PendingReport)) {
+        change(&mut self.page());
+        self.written.notify_one();
+    }
+
+    fn page(&self) -> MutexGuard<'_, PendingReport> {
+        self.page.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Suspends or disables a sink.
+pub(crate) async fn halt_sink<J: Journal>(
+    journal: &J,
+    sink: &Sink,
+    cause: HaltCause,
+) -> Result<(), WorkError> {
+    journal.report(sink, SinkNews::Halted(cause)).await?;
+    tracing::warn!(
+        org = %sink.org_id, sink = %sink.sink_id, cause = cause.word(),
+        "delivery to this sink has stopped; run `peat-gateway sink status` for next steps"
+    );
+    Ok(())
+}
+
+/// Builds the record of a completed attempt. The `request` field is left empty.
+pub fn attempt(batch: &[Delivery], result: &Result<Receipt, Failure>, took: Duration) -> Attempt {
+    let (status, answer) = match result {
+        Ok(receipt) => (receipt.status, &receipt.answer),
+        Err(failure) => (failure.status, &failure.reason),
+    };
+    Attempt {
+        at: unix_ms(),
+        duration_ms: milliseconds(took),
+        sequence: batch.first().map_or(0, |first| first.sequence),
+        events: batch.len() as u64,
+        bytes: batch.iter().map(|event| event.body.len() as u64).sum(),
+        request: String::new(),
+        delivered: result.is_ok(),
+        status,
+        answer: shortened(answer),
+    }
+}
+
+/// Truncates text to the maximum length allowed in a command.
+pub(crate) fn shortened(text: &str) -> String {
+    text.split_at(text.floor_char_boundary(ANSWER_BYTES_MAX)).0.to_owned()
+}

@@ -1,0 +1,158 @@
+//! Runs CPU-bound work, such as signing, off the request threads and on at most one thread per core.
+//!
+//! A thread runs until the queue is empty, because waking a thread costs as much as a signature.
+//! Each thread has a cache that is shared by consecutive tasks and dropped when the queue is empty.
+
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::oneshot;
+
+use super::Error;
+
+type Work<Desk> = Box<dyn FnOnce(&mut Desk) + Send>;
+
+/// A thread pool and its queue, which holds at most one task per in-flight request. Cheap to clone.
+pub(super) struct CpuPool<Desk> {
+    state: Arc<Mutex<State<Desk>>>,
+    threads_max: usize,
+}
+
+#[derive(Default)]
+struct State<Desk> {
+    waiting: VecDeque<Work<Desk>>,
+    threads: usize,
+}
+
+impl<Desk> Clone for CpuPool<Desk> {
+    fn clone(&self) -> Self {
+        Self { state: self.state.clone(), threads_max: self.threads_max }
+    }
+}
+
+impl<Desk: Default> Default for CpuPool<Desk> {
+    fn default() -> Self {
+        let threads_max = std::thread::available_parallelism().map_or(1, usize::from);
+        Self { state: Arc::default(), threads_max }
+    }
+}
+
+impl<Desk: Default + 'static> CpuPool<Desk> {
+    /// Queues `work` and returns its result. The work must not wait for other queued work.
+    ///
+    /// # Errors
+    /// The error that `work` returns, or an internal error if it panicked.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Desk) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let (answer, done) = oneshot::channel();
+        let begins = {
+            let mut state = self.lock();
+            // The caller may have been canceled in the meantime.
+            state.waiting.push_back(Box::new(move |desk| drop(answer.send(work(desk)))));
+            let begins = state.threads < self.threads_max;
+            state.threads += usize::from(begins);
+            begins
+        };
+        if begins {
+            let threads = self.clone();
+            tokio::task::spawn_blocking(move || threads.work());
+        }
+        done.await.map_err(|_| Error::internal("a signing thread panicked"))?
+    }
+
+    /// Runs queued work until the queue is empty.
+    fn work(&self) {
+        let mut desk = Desk::default();
+        loop {
+            let next = {
+                let mut state = self.lock();
+                let next = state.waiting.pop_front();
+                state.threads -= usize::from(next.is_none());
+                next
+            };
+            let Some(work) = next else { return };
+            // A panic drops the result channel, which the caller sees as an error.
+            if catch_unwind(AssertUnwindSafe(|| work(&mut desk))).is_err() {
+                desk = Desk::default();
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State<Desk>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use futures_util::future::join_all;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn all_tasks_complete_within_the_thread_limit_even_after_a_panic() {
+        let threads = CpuPool::<()> { threads_max: 2, ..CpuPool::default() };
+        let (now, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let panics = threads.run::<()>(|()| panic!("injected panic"));
+        assert_eq!(panics.await.unwrap_err().code, Error::internal("").code);
+        // Each task waits for a second one to run concurrently, so a single thread would deadlock.
+        let pair = Arc::new(Barrier::new(2));
+        let work = (0..50).map(|number| {
+            let (now, most, pair) = (now.clone(), most.clone(), pair.clone());
+            threads.run(move |()| {
+                most.fetch_max(now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                pair.wait();
+                now.fetch_sub(1, Ordering::SeqCst);
+                Ok(number)
+            })
+        });
+        let done: Vec<_> = join_all(work).await.into_iter().map(Result::unwrap).collect();
+        assert_eq!(done, (0..50).collect::<Vec<_>>());
+        assert_eq!(most.load(Ordering::SeqCst), 2);
+        // A thread exits only after sending its last result.
+        while threads.lock().threads > 0 {
+            tokio::task::yield_now().await;
+        }
+        assert!(threads.lock().waiting.is_empty());
+    }
+
+    #[tokio::test]
+    async fn thread_cache_is_shared_by_consecutive_tasks_and_cleared_after_a_panic() {
+        let threads = CpuPool::<u32> { threads_max: 1, ..CpuPool::default() };
+        let (first_runs, rest_waits) = (Arc::new(Barrier::new(2)), Arc::new(Barrier::new(2)));
+        let (runs, waits) = (first_runs.clone(), rest_waits.clone());
+        let first = threads.run(move |desk| {
+            runs.wait();
+            waits.wait();
+            *desk += 1;
+            Ok(*desk)
+        });
+        let next = |panics: bool| {
+            threads.run(move |desk| {
+                *desk += 1;
+                assert!(!panics, "injected panic");
+                Ok(*desk)
+            })
+        };
+        let rest = async {
+            // The only thread is busy, so all of these tasks are queued.
+            first_runs.wait();
+            let waiting = async {
+                while threads.lock().waiting.len() < 3 {
+                    tokio::task::yield_now().await;
+                }
+                rest_waits.wait();
+            };
+            tokio::join!(next(false), next(true), next(false), waiting)
+        };
+        let (first, (second, panicked, third, ())) = tokio::join!(first, rest);
+        assert_eq!((first.unwrap(), second.unwrap(), third.unwrap()), (1, 2, 1));
+        assert!(panicked.is_err());
+    }
+}

@@ -1,0 +1,78 @@
+//! Resolves the organization or formation that a request refers to, and paginates its records.
+
+use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::record::Formation;
+use peat_gateway_state::{ReadError, Reader, query};
+
+use super::access::{Operation, Resource, authorize};
+use super::{Call, Error, Page, Reply, Service, Snapshot, existing_organization};
+
+/// The validated IDs of an organization and one of its formations.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct FormationRef {
+    pub(super) org: OrgId,
+    pub(super) app: AppId,
+}
+
+/// A query for a limited number of an organization's rows after a key.
+type InOrganization<K, T> = fn(&dyn Reader, &OrgId, Option<&K>, usize) -> Result<Vec<T>, ReadError>;
+
+/// A query for a limited number of a formation's rows after a key.
+type InFormation<K, T> =
+    fn(&dyn Reader, &OrgId, &AppId, Option<&K>, usize) -> Result<Vec<T>, ReadError>;
+
+impl FormationRef {
+    /// Parses both IDs from a path. A malformed ID is reported as not found.
+    pub(super) fn parse(org: &str, app: &str) -> Result<Self, Error> {
+        Ok(Self { org: org_id(org)?, app: app_id(app)? })
+    }
+
+    pub(super) fn formation(&self, snapshot: &Snapshot) -> Result<Formation, Error> {
+        query::formation(snapshot.reader(), &self.org, &self.app)?
+            .ok_or_else(|| Error::not_found("formation", self.app.as_str()))
+    }
+}
+
+/// Parses an organization ID from a path. A malformed ID is reported as not found.
+pub(super) fn org_id(text: &str) -> Result<OrgId, Error> {
+    OrgId::parse(text).map_err(|_| Error::not_found("organization", text))
+}
+
+/// Parses a formation ID from a path. A malformed ID is reported as not found.
+pub(super) fn app_id(text: &str) -> Result<AppId, Error> {
+    AppId::parse(text).map_err(|_| Error::not_found("formation", text))
+}
+
+impl Service {
+    /// Returns a page of an organization's records.
+    pub(super) async fn page_of_organization<K, T>(
+        &self,
+        (call, operation): (&Call, Operation),
+        org: &str,
+        (after, limit): (Option<K>, usize),
+        read: InOrganization<K, T>,
+    ) -> Result<Reply<Page<T>>, Error> {
+        authorize(&call.caller, operation, Resource::Organization(org))?;
+        let org = org_id(org)?;
+        let snapshot = self.read(call).await?;
+        existing_organization(&snapshot, &org)?;
+        let found = read(snapshot.reader(), &org, after.as_ref(), limit + 1)?;
+        Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
+    }
+
+    /// Returns a page of a formation's records.
+    pub(super) async fn page_of_formation<K, T>(
+        &self,
+        (call, operation): (&Call, Operation),
+        (org, app): (&str, &str),
+        (after, limit): (Option<K>, usize),
+        read: InFormation<K, T>,
+    ) -> Result<Reply<Page<T>>, Error> {
+        authorize(&call.caller, operation, Resource::Formation(org, app))?;
+        let place = FormationRef::parse(org, app)?;
+        let snapshot = self.read(call).await?;
+        place.formation(&snapshot)?;
+        let found = read(snapshot.reader(), &place.org, &place.app, after.as_ref(), limit + 1)?;
+        Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
+    }
+}

@@ -1,0 +1,231 @@
+//! Finds a credential's provider and verifies the credential, for device enrollment and bearer tokens.
+
+use std::sync::Arc;
+
+use peat_gateway_cluster::Consistency;
+use peat_gateway_identity::oidc::Token;
+use peat_gateway_identity::{DeviceCode, Identity, Polled};
+use peat_gateway_state::ids::{OrgId, ScopedId};
+use peat_gateway_state::record::Person;
+use rustls::pki_types::CertificateDer;
+
+use super::cache::CachedProvider;
+use super::{ProviderKind, UsedFor, refused};
+use crate::access::Credential;
+use crate::{Caller, Error, Kind, READ_TIMEOUT, Service};
+
+/// A credential issued by an identity provider.
+#[derive(Clone)]
+pub enum Proof {
+    /// A signed or opaque token from an OpenID provider.
+    Token(String),
+    /// A SAML response or assertion, in base64.
+    Assertion(String),
+    /// A certificate chain, leaf first. The caller must verify that the sender holds the private key.
+    Certificate(Vec<CertificateDer<'static>>),
+}
+
+/// The providers that may authenticate a device.
+#[derive(Clone, Copy, Debug)]
+pub struct DeviceProviders<'a> {
+    /// The organization that owns the providers.
+    pub org: &'a OrgId,
+    /// The provider to use, if the request specifies one.
+    pub idp_id: Option<&'a str>,
+    /// The index of the request's own read. Providers are read from a view that is at least as recent, which
+    /// avoids a second round trip to the leader.
+    pub min_index: u64,
+}
+
+/// A verified credential.
+#[derive(Clone, Debug)]
+pub struct Vouched {
+    /// The provider that verified the credential.
+    pub provider: ScopedId,
+    /// The provider's kind: `oidc`, `saml` or `certificate`.
+    pub method: &'static str,
+    /// The authenticated identity.
+    pub identity: Identity,
+}
+
+impl Vouched {
+    pub(super) fn by(provider: &CachedProvider, identity: Identity) -> Self {
+        Self { provider: provider.name().clone(), method: provider.kind().name(), identity }
+    }
+
+    pub(super) fn into_person(self) -> Person {
+        let Identity { subject, name, groups, .. } = self.identity;
+        Person { provider: self.provider, subject, name, groups, method: self.method.to_owned() }
+    }
+}
+
+impl Service {
+    /// Verifies a device's credential with an organization's providers, without consuming it.
+    ///
+    /// # Errors
+    /// `proof_refused`, `provider_unavailable`, `provider_misconfigured`; `provider_needed` for an opaque token
+    /// that more than one provider could have issued.
+    pub async fn vouch(&self, among: DeviceProviders<'_>, proof: &Proof) -> Result<Vouched, Error> {
+        let candidates = match proof {
+            Proof::Token(text) => {
+                let all = self.device_providers(among, ProviderKind::Oidc).await?;
+                match Token::read(text) {
+                    Some(token) => return self.verified_by_issuer(token, all).await,
+                    // Trying each in turn would leak one provider's token to another.
+                    None => vec![only(all)?],
+                }
+            }
+            Proof::Assertion(_) => self.device_providers(among, ProviderKind::Saml).await?,
+            Proof::Certificate(_) => {
+                self.device_providers(among, ProviderKind::Certificate).await?
+            }
+        };
+        let mut failures = Vec::new();
+        for provider in candidates {
+            match self.verified_by(&provider, proof).await {
+                Ok(vouched) => return Ok(vouched),
+                Err(error) => failures.push(error),
+            }
+        }
+        // An unavailable provider may accept the credential later, so report that failure first.
+        failures.sort_by_key(|error| error.kind != Kind::Unavailable);
+        let all = failures.into_iter().reduce(|first, next| Error {
+            detail: format!("{first}; another provider: {next}"),
+            ..first
+        });
+        Err(all.expect("there is at least one candidate"))
+    }
+
+    /// Verifies a signed token with the provider that issued it, without parsing the token again.
+    async fn verified_by_issuer(
+        &self,
+        token: Token,
+        providers: Vec<Arc<CachedProvider>>,
+    ) -> Result<Vouched, Error> {
+        let provider = issuer_of(&token, providers).ok_or_else(|| {
+            refused("the token's issuer doesn't match any of the organization's identity providers")
+        })?;
+        let checker = self.checker(&provider).await?;
+        Ok(Vouched::by(&provider, Box::pin(checker.verify_signed(token)).await?))
+    }
+
+    /// Requests a device code from an organization's OpenID provider, which a person uses to approve a device.
+    ///
+    /// # Errors
+    /// Same as [`Service::vouch`].
+    pub async fn begin_device_code(&self, among: DeviceProviders<'_>) -> Result<DeviceCode, Error> {
+        let provider = only(self.device_providers(among, ProviderKind::Oidc).await?)?;
+        self.checker(&provider).await?.begin_device_code().await
+    }
+
+    /// Polls once for whether a person has approved a device code.
+    ///
+    /// # Errors
+    /// Same as [`Service::vouch`].
+    pub async fn poll_device_code(
+        &self,
+        among: DeviceProviders<'_>,
+        device_code: &str,
+    ) -> Result<Polled<Vouched>, Error> {
+        let provider = only(self.device_providers(among, ProviderKind::Oidc).await?)?;
+        let polled = self.checker(&provider).await?.poll_device_code(device_code).await?;
+        Ok(polled.map(|identity| Vouched::by(&provider, identity)))
+    }
+
+    /// Resolves an access token to a caller. Returns `None` if no provider matches the token's issuer.
+    ///
+    /// Uses the `named` provider, or else a provider of the platform or of the request's `org`. Other
+    /// organizations are not searched, because any of them could configure the same issuer and capture the token.
+    ///
+    /// # Errors
+    /// `proof_refused`, `provider_unavailable`, `provider_misconfigured`.
+    pub async fn bearer_of(
+        &self,
+        text: &str,
+        named: Option<&str>,
+        org: Option<&OrgId>,
+        consistency: Consistency,
+    ) -> Result<Option<Caller>, Error> {
+        let snapshot = self.cluster.read(consistency, READ_TIMEOUT).await?;
+        let token = Token::read(text);
+        let provider = match (named, &token) {
+            (Some(name), _) => self.providers.for_people(&snapshot, name)?,
+            (None, Some(token)) => {
+                let mut all = self.providers.serving(&snapshot, None, UsedFor::People)?;
+                if org.is_some() {
+                    all.extend(self.providers.serving(&snapshot, org, UsedFor::People)?);
+                }
+                issuer_of(token, all)
+            }
+            (None, None) => None,
+        };
+        let as_new = Consistency { stale: true, max_staleness: None, min_index: snapshot.index() };
+        drop(snapshot);
+        let Some(provider) = provider else { return Ok(None) };
+        if token.is_some_and(|token| token.is_id_token()) {
+            return Err(refused("this is an ID token; send the access token that came with it"));
+        }
+        let vouched = self.verified_by(&provider, &Proof::Token(text.to_owned())).await?;
+        let until = vouched.identity.valid_until_ms;
+        self.identify(&Credential::Person { person: vouched.into_person(), until }, as_new)
+            .await
+            .map(Some)
+    }
+
+    pub(super) async fn verified_by(
+        &self,
+        provider: &CachedProvider,
+        proof: &Proof,
+    ) -> Result<Vouched, Error> {
+        let checker = self.checker(provider).await?;
+        Ok(Vouched::by(provider, Box::pin(checker.verify(proof)).await?))
+    }
+
+    /// Returns the providers that may authenticate a device. The list is never empty.
+    async fn device_providers(
+        &self,
+        among: DeviceProviders<'_>,
+        kind: ProviderKind,
+    ) -> Result<Vec<Arc<CachedProvider>>, Error> {
+        let DeviceProviders { org, idp_id, min_index } = among;
+        let mut all = self.providers.serving(
+            &self.read_since(min_index).await?,
+            Some(org),
+            UsedFor::Devices,
+        )?;
+        all.retain(|one| one.kind() == kind && idp_id.is_none_or(|id| id == one.name().id));
+        if all.is_empty() {
+            let which = if idp_id.is_some() { " with this idp_id" } else { "" };
+            return Err(refused(format!(
+                "the organization has no enabled {} provider for devices{which}",
+                kind.name()
+            )));
+        }
+        Ok(all)
+    }
+}
+
+/// Returns the first provider that matches the token's issuer and audience. Falls back to one that matches only
+/// the issuer, which produces a more specific error.
+fn issuer_of(token: &Token, providers: Vec<Arc<CachedProvider>>) -> Option<Arc<CachedProvider>> {
+    let ranked = providers.into_iter().filter_map(|provider| {
+        let settings = provider
+            .described
+            .definition
+            .protocol
+            .oidc()
+            .filter(|oidc| token.names_issuer(oidc))?;
+        Some((!token.names_audience(settings), provider))
+    });
+    ranked.min_by_key(|(misses_audience, _)| *misses_audience).map(|(_, provider)| provider)
+}
+
+fn only(providers: Vec<Arc<CachedProvider>>) -> Result<Arc<CachedProvider>, Error> {
+    <[_; 1]>::try_from(providers).map(|[only]| only).map_err(|_| {
+        Error::field(
+            "provider_needed",
+            "/idp_id",
+            "the organization has several OpenID providers: specify one in idp_id",
+        )
+    })
+}

@@ -1,0 +1,213 @@
+//! Validates a sink's settings and encrypts its credentials before a proposal.
+
+use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
+use peat_gateway_cdc::sinks::{Invalid, SinkType, checked_credentials, fresh_signing_secret};
+use peat_gateway_keys::SecretKind;
+use peat_gateway_state::command::DELIVERY_FROM;
+use peat_gateway_state::ids::{OrgId, SinkId};
+use peat_gateway_state::outcome::code;
+use peat_gateway_state::query;
+use peat_gateway_state::record::{SealedSecret, Sink, SinkKind};
+
+use super::{existing_sink, sink_id};
+use crate::access::{Operation, Resource, authorize};
+use crate::{Call, Error, Kind, Reply, Service, binding, org_id, seal_domain};
+
+impl Service {
+    /// Returns the names of a sink's credentials and, if known, when they were set (Unix ms).
+    ///
+    /// # Errors
+    /// `not_found`; `key_provider_unavailable`, because the names are encrypted along with the values.
+    pub async fn sink_credential_names(
+        &self,
+        call: &Call,
+        (org, sink): (&str, &str),
+    ) -> Result<Reply<(Vec<&'static str>, Option<u64>)>, Error> {
+        authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
+        let (stored, index) = {
+            let snapshot = self.read(call).await?;
+            let sink = existing_sink(&snapshot, &org_id(org)?, &sink_id(sink)?)?;
+            let sealed = query::sink_credentials(snapshot.reader(), &sink.org_id, &sink.sink_id)?;
+            (StoredSink { sink, sealed, seal_domain: seal_domain(&snapshot)? }, snapshot.index())
+        };
+        let names = self.open(&stored).await?.unwrap_or_default().names();
+        Ok(Reply { value: (names, stored.sink.credentials_set_at), index })
+    }
+
+    /// Normalizes and validates a sink's settings. Any password in them is moved to the credentials.
+    pub(crate) fn checked_type(
+        &self,
+        call: &Call,
+        org: &str,
+        given: &SinkKind,
+        credentials: &mut Option<SinkCredentials>,
+    ) -> Result<SinkType, Error> {
+        // Only webhooks are blocked from private addresses. A broker can redirect clients to any other server,
+        // and files fill the node's disk.
+        if given.name() != "Webhook" {
+            authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))?;
+        }
+        let refuse = |invalid| {
+            refusal(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
+        };
+        let mut settings = SinkType::read(given).map_err(refuse)?;
+        settings.kind_mut().tidy(credentials);
+        settings.check(&self.settings.sinks).map_err(refuse)?;
+        Ok(settings)
+    }
+
+    /// Reads a sink and its encrypted credentials.
+    pub(super) async fn stored(
+        &self,
+        call: &Call,
+        org: &OrgId,
+        sink: &SinkId,
+    ) -> Result<Option<StoredSink>, Error> {
+        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let Some(sink) = query::sink(snapshot.reader(), org, sink)? else {
+            return Ok(None);
+        };
+        let sealed = query::sink_credentials(snapshot.reader(), org, &sink.sink_id)?;
+        Ok(Some(StoredSink { sink, sealed, seal_domain: seal_domain(&snapshot)? }))
+    }
+
+    /// Encrypts the credentials that result from an update. Returns `None` if they are unchanged.
+    pub(super) async fn new_credentials(
+        &self,
+        call: &Call,
+        stored: &StoredSink,
+        kind: Option<&SinkType>,
+        given: Option<SinkCredentials>,
+    ) -> Result<(Option<SealedSecret>, Option<SecretText>), Error> {
+        let old = self.open(stored).await?;
+        let before = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
+        let kind = kind.unwrap_or(&before);
+        let Some(given) = given else {
+            if !kind.stays_with_servers_of(&before)
+                && old.as_ref().is_some_and(SinkCredentials::are_sent)
+            {
+                // Otherwise someone who can edit the sink but doesn't know its token could have the token
+                // sent to their own server.
+                return Err(Error::field(
+                    "credentials_required",
+                    "/credentials",
+                    "the update changes the sink's server or how it connects: provide its credentials again",
+                ));
+            }
+            if old.is_none() {
+                // The new settings may need credentials.
+                complete(None, Vec::new(), kind)?;
+            }
+            return Ok((None, None));
+        };
+        let had_some = old.is_some();
+        let old_secrets = old.map(|old| old.signing_secrets).unwrap_or_default();
+        let (credentials, made) = complete(Some(given), old_secrets, kind)?;
+        let Some(credentials) = credentials else {
+            if had_some {
+                // A command can replace an encrypted row, but can't delete it.
+                return Err(Error::field(
+                    "invalid_credentials",
+                    "/credentials",
+                    "credentials can be replaced but not removed; create a new sink",
+                ));
+            }
+            return Ok((None, None));
+        };
+        let version = stored.sealed.as_ref().map_or(0, |sealed| sealed.record_version) + 1;
+        let Sink { org_id, sink_id, .. } = &stored.sink;
+        let sealed = self.seal(call, org_id, sink_id, version, &credentials).await?;
+        Ok((Some(sealed), made))
+    }
+
+    /// Encrypts credentials for one version of a sink's record.
+    pub(super) async fn seal(
+        &self,
+        call: &Call,
+        org: &OrgId,
+        sink: &SinkId,
+        record_version: u64,
+        credentials: &SinkCredentials,
+    ) -> Result<SealedSecret, Error> {
+        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let seal_domain = seal_domain(&snapshot)?;
+        // `apply` can't inspect encrypted data, so the version is checked here.
+        let version = query::settings(snapshot.reader())?.map(|settings| settings.version);
+        if credentials.have_certificates() && version < Some(DELIVERY_FROM) {
+            let detail = format!(
+                "sink certificates require cluster version {DELIVERY_FROM}: finish the upgrade"
+            );
+            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
+        }
+        drop(snapshot);
+        let kind = SecretKind::SinkCredentials;
+        let bound = binding(seal_domain, org, kind, sink.as_str(), record_version);
+        let envelope = self.keyring.seal(&bound, &credentials.encode()).await?;
+        Ok(SealedSecret { envelope, record_version })
+    }
+
+    /// Decrypts a sink's credentials. Returns `None` if it has none.
+    pub(super) async fn open(&self, stored: &StoredSink) -> Result<Option<SinkCredentials>, Error> {
+        let Some(sealed) = &stored.sealed else {
+            return Ok(None);
+        };
+        let Sink { org_id, sink_id, .. } = &stored.sink;
+        let kind = SecretKind::SinkCredentials;
+        let bound =
+            binding(stored.seal_domain, org_id, kind, sink_id.as_str(), sealed.record_version);
+        let opened = self.keyring.open(&bound, &sealed.envelope).await?;
+        SinkCredentials::decode(&opened).map(Some).map_err(Error::internal)
+    }
+
+    /// Returns the signing secret that a sink was created with, or `None` once it has been changed or deleted.
+    pub(super) async fn first_secret(
+        &self,
+        sink: &Sink,
+        index: u64,
+    ) -> Result<Option<SecretText>, Error> {
+        let snapshot = self.read_newest(index).await?;
+        let sealed = query::sink_credentials(snapshot.reader(), &sink.org_id, &sink.sink_id)?;
+        let Some(sealed) = sealed.filter(|sealed| sealed.record_version == 1) else {
+            return Ok(None);
+        };
+        let seal_domain = seal_domain(&snapshot)?;
+        drop(snapshot);
+        let stored = StoredSink { sink: sink.clone(), sealed: Some(sealed), seal_domain };
+        let opened = self.open(&stored).await?.unwrap_or_default();
+        Ok(opened.signing_secrets.into_iter().next())
+    }
+}
+
+/// A stored sink with its encrypted credentials.
+pub(super) struct StoredSink {
+    pub(super) sink: Sink,
+    sealed: Option<SealedSecret>,
+    seal_domain: [u8; 16],
+}
+
+/// Validates a sink's credentials. A sink that signs uses the given secret, or else the previous one. If there
+/// is neither, a new secret is generated and also returned.
+pub(crate) fn complete(
+    given: Option<SinkCredentials>,
+    old_secrets: Vec<SecretText>,
+    settings: &SinkType,
+) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
+    let checked = checked_credentials(given.unwrap_or_default(), settings.kind());
+    let mut credentials =
+        checked.map_err(|invalid| refusal("invalid_credentials", "/credentials", invalid))?;
+    let mut made = None;
+    if settings.kind().credential_fields().contains(&"signing_secret")
+        && credentials.signing_secrets.is_empty()
+    {
+        if old_secrets.is_empty() {
+            made =
+                Some(fresh_signing_secret().map_err(|error| Error::internal(error.to_string()))?);
+        }
+        credentials.signing_secrets = old_secrets.into_iter().chain(made.clone()).collect();
+    }
+    Ok((Some(credentials).filter(|credentials| *credentials != SinkCredentials::default()), made))
+}
+
+fn refusal(code: &'static str, object: &str, Invalid { field, why }: Invalid) -> Error {
+    Error::field(code, format!("{object}/{field}").trim_end_matches('/'), why)
+}

@@ -1,0 +1,93 @@
+//! Tests a sink by sending one event through the real client, from the node that received the request.
+
+use std::time::Instant;
+
+use peat_gateway_cdc::sinks::credentials::SinkCredentials;
+use peat_gateway_cdc::sinks::{Failure, OpenContext, SinkType};
+use peat_gateway_cdc::{attempt_log, test_event};
+use peat_gateway_state::audit::destination;
+use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::query;
+use peat_gateway_state::record::{Attempt, AuditAction, SinkFilter};
+
+use super::encryption::complete;
+use super::{NewSink, sink_id};
+use crate::access::{Operation, Resource, authorize};
+use crate::{Call, Error, Reply, Service, existing_organization, org_id};
+
+impl Service {
+    /// Sends a test event to a sink, even if it is disabled. A failed delivery is a result, not an error.
+    ///
+    /// # Errors
+    /// `not_found`, `key_provider_unavailable`.
+    pub async fn test_sink(
+        &self,
+        call: &Call,
+        (org, sink): (&str, &str),
+    ) -> Result<Reply<Attempt>, Error> {
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
+        let org = org_id(org)?;
+        let stored = self.stored(call, &org, &sink_id(sink)?).await?;
+        let stored = stored.ok_or_else(|| Error::not_found("sink", sink))?;
+        let settings = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
+        let credentials = self.open(&stored).await?;
+        self.send_test(call, (&org, sink), &settings, credentials, &stored.sink.filter).await
+    }
+
+    /// Validates a sink as if creating it and sends it a test event, without storing it.
+    ///
+    /// # Errors
+    /// `not_found`, `invalid_sink_type`, `invalid_filter`, `invalid_credentials`.
+    pub async fn test_new_sink(
+        &self,
+        call: &Call,
+        org: &str,
+        mut new: NewSink,
+    ) -> Result<Reply<Attempt>, Error> {
+        authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
+        let org = org_id(org)?;
+        let settings =
+            self.checked_type(call, org.as_str(), &new.sink_type, &mut new.credentials)?;
+        self.check_filter(call, &org, None, &new.filter).await?;
+        let (credentials, _) = complete(new.credentials, Vec::new(), &settings)?;
+        self.send_test(call, (&org, "new"), &settings, credentials, &new.filter).await
+    }
+
+    async fn send_test(
+        &self,
+        call: &Call,
+        (org, sink): (&OrgId, &str),
+        settings: &SinkType,
+        credentials: Option<SinkCredentials>,
+        filter: &SinkFilter,
+    ) -> Result<Reply<Attempt>, Error> {
+        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        existing_organization(&snapshot, org)?;
+        let target = format!("sink/{org}/{sink}: {}", destination(&settings.stored()));
+        self.note_access(call, snapshot.reader(), Some(org), AuditAction::TestSink, target)?;
+        // Use a real formation, so that the event goes to a topic or subject that real events use.
+        let first = query::formations(snapshot.reader(), org, None, 1)?
+            .pop()
+            .map(|formation| formation.app_id);
+        let app = filter
+            .app_ids
+            .first()
+            .cloned()
+            .or(first)
+            .unwrap_or_else(|| AppId::from_trusted("test"));
+        let index = snapshot.index();
+        drop(snapshot);
+        let (events, began) = ([test_event(org, app)], Instant::now());
+        let opened = settings.open(&OpenContext::for_trial(
+            org,
+            &credentials.unwrap_or_default(),
+            &self.settings.sinks,
+        ));
+        let result = match opened {
+            Ok(destination) => destination.deliver(&events).await,
+            Err(invalid) => Err(Failure::down(invalid.why)),
+        };
+        let attempt = attempt_log::attempt(&events, &result, began.elapsed());
+        Ok(Reply { value: Attempt { request: settings.kind().request(), ..attempt }, index })
+    }
+}

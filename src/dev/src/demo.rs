@@ -1,0 +1,341 @@
+//! The demo's processes and their last known state.
+
+use std::collections::VecDeque;
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use peat_gateway_cli::{CallError, Client, chain, tool};
+use serde_json::Value;
+
+use super::certificates::Secrets;
+use super::directory::Directory;
+use super::names::MESH_NODE;
+use super::plan::Plan;
+use super::process::{Process, tail_of};
+use super::sink_tail::SinkTail;
+use super::status::DemoStatus;
+use super::{Arguments, DevError};
+
+/// Number of messages kept for the screen.
+const MESSAGES_KEPT: usize = 50;
+/// Number of sink lines printed per second in plain mode.
+const SINK_LINES_PRINTED: usize = 3;
+
+/// The gateway nodes, the mesh node, and the displayed status.
+pub(super) struct Demo {
+    pub(super) directory: PathBuf,
+    pub(super) nodes: Vec<Process>,
+    pub(super) mesh_node: Option<Process>,
+    /// An API client that tries each node in turn.
+    pub(super) client: Client,
+    /// The port that the mesh node listens on.
+    pub(super) mesh_node_port: u16,
+    /// The mesh node's write rate, in changes per second; `None` to run without a mesh node.
+    pub(super) rate: Option<u32>,
+    pub(super) facts: DemoStatus,
+    pub(super) sink: SinkTail,
+    /// The file sink's ID, once it has been created.
+    pub(super) sink_id: String,
+    /// Servers to create sinks for, in addition to the file sink.
+    pub(super) servers: super::SinkServers,
+    urls: Vec<String>,
+    messages: VecDeque<String>,
+    /// Whether messages are printed immediately. In full-screen mode they are only buffered.
+    printing: bool,
+    sink_shown: u64,
+}
+
+impl Demo {
+    /// Returns the line that points the user to the UI on a running node.
+    pub(super) fn invitation(&self) -> String {
+        let running = self.nodes.iter().zip(self.urls()).find(|(node, _)| node.pid().is_some());
+        running.map_or_else(
+            || "no nodes are running".to_owned(),
+            |(_, url)| format!("open {url}/_/ in a browser"),
+        )
+    }
+
+    /// Prepares the files and processes without starting anything.
+    ///
+    /// # Errors
+    /// Files can't be created.
+    pub(super) fn new(
+        directory: &Directory,
+        plan: &Plan,
+        http_ports: Vec<u16>,
+        arguments: &Arguments,
+    ) -> Result<Self, DevError> {
+        let secrets = Secrets::find_or_make(directory, arguments.nodes)?;
+        let sink = directory.subdirectory("sink")?;
+        let urls: Vec<String> =
+            http_ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+        let mut nodes = Vec::new();
+        for (node, http_port) in (1u16..).zip(http_ports) {
+            let home = directory.subdirectory(&format!("node-{node}"))?;
+            nodes.push(gateway_node(node, http_port, home, &sink, plan, &secrets));
+        }
+        let client = Client::new(&urls, None, None)
+            .map_err(|source| DevError::Step { step: "create a client", source })?;
+        Ok(Self {
+            directory: directory.path().to_owned(),
+            nodes,
+            mesh_node: None,
+            client,
+            mesh_node_port: plan.mesh_node_port,
+            rate: (!arguments.no_mesh).then_some(arguments.rate),
+            facts: DemoStatus::default(),
+            sink: SinkTail::new(sink),
+            sink_id: String::new(),
+            servers: arguments.servers.clone(),
+            urls,
+            messages: VecDeque::new(),
+            printing: true,
+            sink_shown: 0,
+        })
+    }
+
+    /// Returns the nodes' URLs, in order.
+    pub(super) fn urls(&self) -> &[String] {
+        &self.urls
+    }
+
+    /// Returns the most recent messages, oldest first.
+    pub(super) fn messages(&self) -> impl DoubleEndedIterator<Item = &str> {
+        self.messages.iter().map(String::as_str)
+    }
+
+    /// Shows a message to the user.
+    pub(super) fn say(&mut self, message: &str) {
+        if self.printing {
+            // Ignore errors: a closed stdout must not stop the nodes.
+            drop(tool::write(&format!("{message}\n")));
+        }
+        self.messages.push_back(message.to_owned());
+        if self.messages.len() > MESSAGES_KEPT {
+            self.messages.pop_front();
+        }
+    }
+
+    /// Stops printing messages, because the screen displays them.
+    pub(super) fn enter_screen(&mut self) {
+        self.printing = false;
+    }
+
+    /// Resumes printing messages.
+    pub(super) fn leave_screen(&mut self) {
+        self.printing = true;
+    }
+
+    fn processes(&mut self) -> impl Iterator<Item = &mut Process> {
+        self.nodes.iter_mut().chain(self.mesh_node.as_mut())
+    }
+
+    /// Returns a setup error for the first process that has exited.
+    ///
+    /// # Errors
+    /// The error includes the last lines of the process's log.
+    pub(super) fn nothing_died(&mut self) -> Result<(), DevError> {
+        for process in self.processes() {
+            if let Some(how) = process.died() {
+                return Err(DevError::Died {
+                    name: process.name().to_owned(),
+                    how,
+                    log: process.log(),
+                    tail: process.log_tail(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Refreshes the displayed status and reports any children that have exited.
+    pub(super) async fn refresh(&mut self) {
+        let dead: Vec<String> = self
+            .processes()
+            .filter_map(|process| {
+                let how = process.died()?;
+                let message = format!("{} {how}; press `r` to restart it", process.name());
+                if process.was_killed() {
+                    return Some(message);
+                }
+                Some(format!("{message}. Last lines of its log:\n{}", process.log_tail()))
+            })
+            .collect();
+        for message in dead {
+            self.say(&message);
+        }
+        self.facts.fetch(&self.client, &self.sink_id).await;
+        self.sink.poll();
+        let written = self.mesh_node.as_ref().map_or(0, |node| written_by(&node.log()));
+        self.facts.sample(written, self.sink.total());
+    }
+
+    /// Kills the leader with SIGKILL.
+    pub(super) fn kill_leader(&mut self) {
+        let leader =
+            self.facts.leader().and_then(|address| self.urls.iter().position(|url| url == address));
+        let Some(leader) = leader else {
+            self.say("there is currently no leader; try again");
+            return;
+        };
+        let node = &mut self.nodes[leader];
+        let name = node.name().to_owned();
+        if node.kill() {
+            self.say(&format!("killed {name}, the leader, with SIGKILL"));
+        } else {
+            self.say(&format!("{name} is already dead"));
+        }
+    }
+
+    /// Restarts all dead processes.
+    pub(super) fn restart_dead(&mut self) {
+        let mut said = Vec::new();
+        for process in self.processes().filter(|process| process.pid().is_none()) {
+            said.push(match process.start() {
+                Ok(()) => format!("restarted {}", process.name()),
+                Err(error) => chain(&error),
+            });
+        }
+        if said.is_empty() {
+            said.push("all processes are running".into());
+        }
+        for message in said {
+            self.say(&message);
+        }
+    }
+
+    /// Stops all processes. The mesh node stops first, so that its last changes are still delivered.
+    pub(super) async fn stop(&mut self) {
+        if let Some(mut mesh_node) = self.mesh_node.take() {
+            mesh_node.terminate();
+            self.report_end(&mut mesh_node).await;
+        }
+        for node in &mut self.nodes {
+            node.terminate();
+        }
+        let mut nodes = std::mem::take(&mut self.nodes);
+        for node in &mut nodes {
+            self.report_end(node).await;
+        }
+    }
+
+    async fn report_end(&mut self, process: &mut Process) {
+        if let Some(wrong) = process.wait().await {
+            self.say(&format!("{} {wrong}", process.name()));
+        }
+    }
+
+    /// Prints the same status that the screen shows, as plain lines.
+    ///
+    /// # Errors
+    /// Stdout can't be written.
+    pub(super) fn print_facts(&mut self) -> io::Result<()> {
+        let rates = self.facts.rates();
+        let (mesh, journal, sink) = self.facts.totals();
+        let nodes: Vec<String> = self
+            .nodes
+            .iter()
+            .zip(&self.urls)
+            .map(|(process, url)| {
+                let node = self.facts.node(url).cloned().unwrap_or_default();
+                let (name, term, applied) = (process.name(), node.term, node.applied_index);
+                match process.pid() {
+                    Some(pid) => {
+                        format!("{name} {} term={term} applied={applied} pid={pid}", node.role)
+                    }
+                    None => format!("{name} dead"),
+                }
+            })
+            .collect();
+        let mut text = format!(
+            "{} | changes/s mesh={:.0} journal={:.0} sink={:.0} | total mesh={mesh} journal={journal} sink={sink}\n",
+            nodes.join(", "),
+            rates.mesh,
+            rates.journal,
+            rates.sink,
+        );
+        text.extend(self.facts.server_sinks.iter().map(|sink| format!("{}\n", sink.line)));
+        let new = usize::try_from(sink - self.sink_shown.min(sink)).unwrap_or(usize::MAX);
+        self.sink_shown = sink;
+        for line in self.sink.newest(new.min(SINK_LINES_PRINTED)) {
+            text.push_str("sink: ");
+            text.push_str(line);
+            text.push('\n');
+        }
+        tool::write(&text)
+    }
+}
+
+/// Builds the process definition for a gateway node. Nodes are numbered from 1.
+fn gateway_node(
+    node: u16,
+    http_port: u16,
+    home: PathBuf,
+    sink: &Path,
+    plan: &Plan,
+    secrets: &Secrets,
+) -> Process {
+    let local = |port: &u16| format!("127.0.0.1:{port}");
+    let peers: Vec<String> = plan.peer_ports.iter().map(local).collect();
+    let own = peers[usize::from(node) - 1].clone();
+    let environment: Vec<(&'static str, OsString)> = vec![
+        ("PEAT_GATEWAY_BIND", local(&http_port).into()),
+        ("PEAT_GATEWAY_DATA_DIR", home.join("data").into()),
+        ("PEAT_NODE_NAME", format!("node-{node}").into()),
+        ("PEAT_PEER_BIND", own.clone().into()),
+        ("PEAT_PEER_ADDRESS", own.into()),
+        ("PEAT_INITIAL_PEERS", peers.join(",").into()),
+        ("PEAT_CLUSTER_TOKEN_FILE", secrets.cluster_token.clone().into()),
+        ("PEAT_KEK_FILE", secrets.kek.clone().into()),
+        ("PEAT_PEER_CA", secrets.authority().into()),
+        ("PEAT_PEER_CERT", secrets.certificate(node).into()),
+        ("PEAT_PEER_KEY", secrets.key(node).into()),
+        ("PEAT_MESH_BIND", "127.0.0.1:0".into()),
+        ("PEAT_FILE_SINK_DIR", sink.into()),
+        ("PEAT_WEBHOOK_ALLOW_PRIVATE", "true".into()),
+        // No load balancer watches /readyz here.
+        ("PEAT_DRAIN_LEAD_MS", "0".into()),
+    ];
+    Process::new(format!("node-{node}"), vec!["serve".into()], environment, home)
+}
+
+impl Demo {
+    /// Builds the process definition for the mesh node. Its credentials must already be in `home`.
+    pub(super) fn describe_mesh_node(&self, home: PathBuf, rate: u32) -> Process {
+        let arguments: Vec<OsString> = vec![
+            "mesh-node".into(),
+            "--name".into(),
+            MESH_NODE.into(),
+            "--credentials".into(),
+            home.join("credentials").into(),
+            "--bind".into(),
+            format!("127.0.0.1:{}", self.mesh_node_port).into(),
+            // Emulate a released peat-mesh version, because a lenient peer would hide its quirks. By default,
+            // that version permanently gives up on a gateway that has no leader, so disable that behavior.
+            "--like".into(),
+            "peat-mesh-0.6".into(),
+            "--failures".into(),
+            "1000000".into(),
+            "--rate".into(),
+            rate.to_string().into(),
+            "--state".into(),
+            home.join("state").into(),
+            "--output".into(),
+            "json".into(),
+        ];
+        Process::new("mesh-node".into(), arguments, Vec::new(), home)
+    }
+
+    /// Creates a client for a single node, for readiness checks.
+    pub(super) fn client_of(&self, node: usize) -> Result<Client, CallError> {
+        Client::new(std::slice::from_ref(&self.urls[node]), None, None)
+    }
+}
+
+/// Returns the number of changes that the mesh node has written in all runs, from its latest status line.
+fn written_by(log: &Path) -> u64 {
+    let tail = tail_of(log).unwrap_or_default();
+    let status = tail.lines().rev().find_map(|line| serde_json::from_str::<Value>(line).ok());
+    status.and_then(|status| status.get("written_in_all_runs")?.as_u64()).unwrap_or(0)
+}

@@ -1,0 +1,13 @@
+//! Key provider errors.
+
+/// Why a provider failed to wrap or unwrap a data key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum ProviderError {
+    /// The provider is unreachable or temporarily unable to serve requests.
+    Unavailable(String),
+    /// The provider reports that this key can't unwrap the data key.
+    Refused(String),
+    /// The provider reports that the key is disabled or deleted, or denies access to it. Unlike during an
+    /// outage, cached data keys must not be used as a fallback.
+    Denied(String),
+}

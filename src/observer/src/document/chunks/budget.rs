@@ -1,0 +1,143 @@
+//! Bounds the decoded size of a message before Automerge decodes it.
+//!
+//! Chunks are both deflated and run-length encoded. A hundred bytes can therefore describe more
+//! operations than there is memory or time for, and Automerge sets no limit.
+
+use std::io::Read;
+
+use flate2::bufread::DeflateDecoder;
+
+use super::body::{ChangeBody, actors, skip_all};
+use super::columns::{Column, HASH_BYTES, Kind, Layout, Runs, take, unsigned};
+use super::{ChunkError, ChunkType};
+
+/// Maximum size of one message's chunks after inflating them and expanding all strings. Exceeding this or
+/// either of the next two limits puts the document on hold and raises an alarm.
+const MESSAGE_BYTES_MAX: u64 = 256 << 20;
+/// Maximum number of operations in one chunk. Automerge uses a few hundred bytes of memory for each.
+pub(super) const CHUNK_ROWS_MAX: u64 = 2 << 20;
+/// Maximum number of operations in one message. Automerge processes a few million per second.
+const MESSAGE_ROWS_MAX: u64 = 16 << 20;
+/// Maximum number of changes in one document or bundle. Automerge uses a few kilobytes of memory for each.
+const CHUNK_CHANGES_MAX: u64 = 256 << 10;
+/// Automerge keeps one clock, of four bytes per actor, for this many changes.
+const CHANGES_PER_CLOCK: u64 = 16;
+
+/// The remaining decoding budget of one message.
+pub(crate) struct DecodeBudget {
+    bytes: u64,
+    rows: u64,
+}
+
+impl Default for DecodeBudget {
+    fn default() -> Self {
+        Self { bytes: MESSAGE_BYTES_MAX, rows: MESSAGE_ROWS_MAX }
+    }
+}
+
+impl DecodeBudget {
+    /// Charges a chunk's decoded size to the budget. The `body` of a compressed change must already be
+    /// inflated.
+    ///
+    /// # Errors
+    /// The chunk exceeds the budget or is malformed.
+    pub(super) fn cover(&mut self, kind: ChunkType, body: &[u8]) -> Result<(), ChunkError> {
+        let rest = &mut &*body;
+        match kind {
+            ChunkType::Change | ChunkType::CompressedChange => {
+                self.table(ChangeBody::read(body)?.columns, CHUNK_ROWS_MAX).map(drop)
+            }
+            ChunkType::Document => {
+                let actors = actors(rest)?.len();
+                skip_all(rest, |rest| take(rest, HASH_BYTES).map(drop))?; // heads
+                let (changes, operations) = (Layout::take(rest)?, Layout::take(rest)?);
+                self.changes(changes.take_data(rest)?, actors)?;
+                self.table(operations.take_data(rest)?, CHUNK_ROWS_MAX).map(drop)
+            }
+            ChunkType::Bundle => {
+                skip_all(rest, |rest| take(rest, HASH_BYTES).map(drop))?; // dependencies
+                let actors = actors(rest)?.len();
+                let changes = Layout::take(rest)?.take_data(rest)?;
+                self.changes(changes, actors)?;
+                let operations = Layout::take(rest)?.take_data(rest)?;
+                self.table(operations, CHUNK_ROWS_MAX).map(drop)
+            }
+        }
+    }
+
+    /// Charges a table of changes to the budget.
+    fn changes(&mut self, columns: Vec<Column<'_>>, actors: usize) -> Result<(), ChunkError> {
+        let changes = self.table(columns, CHUNK_CHANGES_MAX)?;
+        self.take_bytes((changes / CHANGES_PER_CLOCK).saturating_mul(actors as u64 * 4))
+    }
+
+    /// Inflates data and charges the resulting bytes to the budget.
+    pub(super) fn inflate(&mut self, deflated: &[u8]) -> Result<Vec<u8>, ChunkError> {
+        let mut inflated = Vec::new();
+        DeflateDecoder::new(deflated)
+            .take(self.bytes + 1)
+            .read_to_end(&mut inflated)
+            .map_err(|_| ChunkError::Framing("failed to inflate compressed data"))?;
+        self.take_bytes(inflated.len() as u64)?;
+        Ok(inflated)
+    }
+
+    /// Returns the number of rows in a table.
+    fn table(&mut self, columns: Vec<Column<'_>>, rows_max: u64) -> Result<u64, ChunkError> {
+        let mut rows = 0;
+        for Column { name, is_deflated, data } in columns {
+            let column_rows = if is_deflated {
+                let inflated = self.inflate(data)?;
+                self.column(name, &inflated)?
+            } else {
+                self.column(name, data)?
+            };
+            rows = rows.max(column_rows);
+        }
+        if rows > rows_max {
+            return Err(ChunkError::TooLarge("more operations or changes than allowed per chunk"));
+        }
+        self.rows = self
+            .rows
+            .checked_sub(rows)
+            .ok_or(ChunkError::TooLarge("more operations than allowed per message"))?;
+        Ok(rows)
+    }
+
+    /// Returns the number of rows in a column or, if larger, the number that it implies for its group.
+    fn column(&mut self, name: u64, mut data: &[u8]) -> Result<u64, ChunkError> {
+        let kind = Kind::of(name);
+        let mut rows = 0_u64;
+        match kind {
+            Kind::Bytes => {}
+            Kind::Boolean => {
+                while !data.is_empty() {
+                    rows = rows.saturating_add(unsigned(&mut data)?);
+                }
+            }
+            Kind::Group | Kind::Number | Kind::Difference | Kind::Text => {
+                let mut grouped = 0_u64;
+                for run in Runs::new(name, data) {
+                    let run = run?;
+                    rows = rows.saturating_add(run.rows);
+                    let product = run.rows.saturating_mul(run.value.unwrap_or(0));
+                    match kind {
+                        Kind::Group => grouped = grouped.saturating_add(product),
+                        Kind::Text => self.take_bytes(product)?,
+                        _ => {}
+                    }
+                }
+                rows = rows.max(grouped);
+            }
+        }
+        Ok(rows)
+    }
+
+    fn take_bytes(&mut self, bytes: u64) -> Result<(), ChunkError> {
+        self.bytes = self
+            .bytes
+            .checked_sub(bytes)
+            .ok_or(ChunkError::TooLarge("more bytes than allowed per message"))?;
+        Ok(())
+    }
+}

@@ -1,0 +1,19 @@
+//! The handles that an organization passes to each of its formations.
+
+use peat_gateway_state::ids::{AppId, DocumentKey};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use crate::journal::pipeline::Job;
+use crate::journal::proposer::Proposer;
+use crate::observer::Observer;
+
+/// A formation's access to its organization's journal, and its shutdown signal.
+#[derive(Clone)]
+pub(crate) struct FormationContext<J> {
+    pub observer: Observer,
+    pub proposer: Proposer<J>,
+    pub jobs: mpsc::Sender<Job>,
+    pub compactions: mpsc::Sender<(AppId, DocumentKey)>,
+    pub shutdown: CancellationToken,
+}

@@ -1,0 +1,109 @@
+//! Decides whether a formation's committed certificates admit a device's key.
+
+use peat_gateway_state::command::ACCESS_FROM;
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use peat_gateway_state::query;
+use peat_gateway_state::record::MeshAccess;
+use peat_gateway_state::space::{ReadError, Reader};
+
+/// A device's admission status: whether the formation's certificates admit its key, and if not, why.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AdmissionStatus {
+    /// The device may connect.
+    Admitted,
+    /// The device has no certificate, but may connect anyway.
+    AdmittedUncertified,
+    /// The key's certificate was revoked, or the node that signed it was ejected.
+    Revoked,
+    /// The key's certificate has expired.
+    Expired,
+    /// The key was never certified, and the formation requires a certificate.
+    Uncertified,
+}
+
+impl AdmissionStatus {
+    /// Whether the device may connect.
+    pub(crate) fn is_admitted(self) -> bool {
+        matches!(self, Self::Admitted | Self::AdmittedUncertified)
+    }
+
+    /// Returns advice for the operator about a rejected device, or `None` for an admitted device.
+    pub(crate) fn advice(self) -> Option<&'static str> {
+        match self {
+            Self::Admitted | Self::AdmittedUncertified => None,
+            Self::Revoked => {
+                Some("its certificate was revoked; if that was a mistake, enroll it with a new key")
+            }
+            Self::Expired => Some("its certificate has expired; enroll it again"),
+            Self::Uncertified => Some(
+                "it has no certificate, and the formation requires one: enroll it (`token create`), certify a peat-node \
+                 by name (`certificate certify`), or admit devices without certificates (`formation update --mesh-access secret`)",
+            ),
+        }
+    }
+}
+
+/// Checks a key against a formation's committed certificates, at the given cluster version and time
+/// (Unix ms).
+pub(crate) fn judge(
+    reader: &dyn Reader,
+    (org, app): (&OrgId, &AppId),
+    own: &PublicKey,
+    (key, is_connected): (&PublicKey, bool),
+    version: u16,
+    now_ms: u64,
+) -> Result<AdmissionStatus, ReadError> {
+    if key == own {
+        return Ok(AdmissionStatus::Admitted);
+    }
+    if query::revocation(reader, org, app, key)?.is_some() {
+        return Ok(AdmissionStatus::Revoked);
+    }
+    let node = query::node_of_key(reader, org, app, key)?;
+    let certificate = match node {
+        Some(node) => query::certificate(reader, org, app, &node)?,
+        None => None,
+    };
+    let certificate = certificate.filter(|certificate| certificate.subject == *key);
+    let lacking = match certificate {
+        Some(certificate) if certificate.is_valid_at(now_ms) => {
+            return Ok(AdmissionStatus::Admitted);
+        }
+        Some(_) => AdmissionStatus::Expired,
+        None => AdmissionStatus::Uncertified,
+    };
+    let settings = query::formation(reader, org, app)?.map(|found| found.enrollment_settings());
+    let access = settings.and_then(|settings| settings.mesh_access);
+    let is_needed = match access {
+        // Older cluster versions admit by the formation secret alone.
+        None if version < ACCESS_FROM => false,
+        Some(MeshAccess::Secret) => false,
+        Some(MeshAccess::Certified) => true,
+        Some(MeshAccess::Automatic) | None if lacking == AdmissionStatus::Expired => true,
+        // Another device's enrollment must not cut off a device that works, and may be unable to enroll.
+        Some(MeshAccess::Automatic) | None => {
+            let peer = query::peer(reader, org, app, &key.to_string())?;
+            let was_admitted =
+                is_connected || peer.is_some_and(|peer| peer.uncertified == Some(true));
+            !was_admitted && has_certified(reader, org, app, own)?
+        }
+    };
+    Ok(match lacking {
+        _ if is_needed => lacking,
+        AdmissionStatus::Uncertified => AdmissionStatus::AdmittedUncertified,
+        _ => AdmissionStatus::Admitted,
+    })
+}
+
+/// Whether a formation has certified any key other than the gateway's.
+fn has_certified(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    own: &PublicKey,
+) -> Result<bool, ReadError> {
+    // The gateway has one certificate at most.
+    let certificates = query::certificates(reader, org, app, None, 2)?;
+    Ok(certificates.iter().any(|certificate| certificate.subject != *own)
+        || !query::revocations(reader, org, app, None, 1)?.is_empty())
+}

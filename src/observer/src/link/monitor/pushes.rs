@@ -1,0 +1,80 @@
+//! Detects a device that responds to requests but no longer pushes anything.
+//!
+//! That is how peat-mesh behaves once its circuit breaker has opened: the connection stays up, and
+//! only pushes and document lists are blocked. A device without documents sends no list either, so a
+//! missing list is followed by a probe, to which only a device with documents responds.
+
+use tokio::time::Instant;
+
+use super::{ANSWER_TIMEOUT, LinkActivity, LinkMonitor};
+
+/// What is known about whether a device pushes.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(super) enum Pushes {
+    /// No list has arrived on this link yet.
+    #[default]
+    Unknown,
+    Working,
+    /// A probe was sent, after the device had sent this many frames and batch entries.
+    Probed {
+        at: Instant,
+        sent: u64,
+    },
+    Stopped,
+}
+
+/// A step in checking whether a device pushes.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum PushCheck {
+    /// Probe any of the device's documents, and call [`LinkMonitor::has_probed_pushes`] if there is one.
+    Probe,
+    /// The device has documents but doesn't send them.
+    Stopped,
+    /// The device has listed its documents.
+    Working,
+}
+
+impl LinkMonitor {
+    /// Returns the next step, if any. Call it before [`LinkMonitor::look`], which may request another list.
+    pub(crate) fn check_pushes(&mut self, now: Instant, signs: LinkActivity) -> Option<PushCheck> {
+        if signs.listed > self.listed_before {
+            let before = std::mem::replace(&mut self.pushes, Pushes::Working);
+            return (before != Pushes::Working).then_some(PushCheck::Working);
+        }
+        match self.pushes {
+            Pushes::Probed { sent, .. } if signs.sent() > sent => {
+                self.pushes = Pushes::Stopped;
+                // Requests the list once more, in case it was only lost.
+                self.news += 1;
+                Some(PushCheck::Stopped)
+            }
+            Pushes::Probed { at, .. } if now - at > ANSWER_TIMEOUT => {
+                self.pushes = Pushes::Unknown;
+                None
+            }
+            Pushes::Unknown | Pushes::Working
+                if self.checked != self.asked && self.list_is_missing(now, signs) =>
+            {
+                self.checked = self.asked;
+                if self.sent_before == 0 && signs.sent() > 0 {
+                    // The device may have had no documents until after the request, so it is repeated.
+                    self.news += 1;
+                    return None;
+                }
+                Some(PushCheck::Probe)
+            }
+            _ => None,
+        }
+    }
+
+    /// Records that the probe for [`PushCheck::Probe`] was sent.
+    pub(crate) fn has_probed_pushes(&mut self, now: Instant, signs: LinkActivity) {
+        self.pushes = Pushes::Probed { at: now, sent: signs.sent() };
+    }
+
+    /// Whether the device has finished processing the last request without sending a list.
+    fn list_is_missing(&self, now: Instant, signs: LinkActivity) -> bool {
+        let timeout = if self.documents == 0 { ANSWER_TIMEOUT } else { self.list_timeout() };
+        !signs.works && self.asked.is_some_and(|asked| now - asked > timeout)
+    }
+}

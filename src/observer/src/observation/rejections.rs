@@ -1,0 +1,281 @@
+//! Rejects a document's changes, from one link or from all links, and records the resulting gaps.
+
+use std::time::Instant;
+
+use peat_gateway_control::completeness::GapReason;
+use peat_gateway_mesh::json::JSON_DEPTH_MAX;
+use peat_gateway_state::command::NewEvent;
+use peat_gateway_state::ids::{DOCUMENT_KEY_BYTES_MAX, DocumentKey, PublicKey};
+use peat_gateway_state::space::ReadError;
+use sha2::{Digest, Sha256};
+
+use super::{LinkId, Observation, nesting};
+use crate::document::chunks::ChunkError;
+use crate::document::replica::Replica;
+use crate::document_message::DocumentMessage;
+use crate::gaps::FormationGaps;
+use crate::journal::Journal;
+
+/// A link is closed after this many malformed frames.
+pub(crate) const MALFORMED_MAX: u32 = 100;
+/// The number of characters that are shown of a key that is over the limit.
+const KEY_PREFIX_CHARS: usize = 80;
+
+impl<J: Journal> Observation<J> {
+    /// Rejects a device's message, and raises an alarm if it is too large. Other links keep syncing the
+    /// document.
+    pub(super) fn refuse(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        error: &ChunkError,
+        now: Instant,
+    ) {
+        if matches!(error, ChunkError::TooLarge(_)) {
+            self.leave_alone(link, document, &error.to_string(), now);
+        } else {
+            self.record_gap(
+                GapReason::DocumentRejected,
+                link,
+                Some(document.as_str()),
+                &error.to_string(),
+            );
+        }
+        self.count_malformed(link);
+    }
+
+    /// Puts the document on hold for a link whose changes invalidated the replica. Other links get a rebuilt
+    /// replica.
+    pub(super) fn spoilt(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        reason: &str,
+        now: Instant,
+    ) {
+        self.leave_alone(link, document, reason, now);
+        self.settled_first = self.newest_ticket;
+        // The rebuilt replica may lack changes that the exchanges consider shared. Pending replies stay valid.
+        self.links.values_mut().for_each(|state| state.forget(document));
+    }
+
+    /// Puts the document on hold for this link only.
+    pub(super) fn leave_alone(
+        &mut self,
+        link: LinkId,
+        document: &DocumentKey,
+        reason: &str,
+        now: Instant,
+    ) {
+        self.metrics.documents_unanswered.inc();
+        self.gaps().record(classify(reason), Some(document.as_str()), self.device_of(link), reason);
+        let Some(state) = self.links.get_mut(&link) else { return };
+        if state.refused.hold(document, now) {
+            tracing::error!(
+                org = %self.org, app = %self.app, %document, link, reason,
+                "rejected a device's changes to a document; they remain in the mesh until this is resolved"
+            );
+        }
+    }
+
+    pub(super) fn hold(&mut self, document: &DocumentKey, reason: &str, now: Instant) {
+        self.replicas.take(document);
+        self.forget_exchanges(document);
+        self.metrics.documents_unanswered.inc();
+        // If the journal rejected the document, the pipeline has already recorded that, with the device.
+        let (gaps, key) = (self.gaps(), document.as_str());
+        if !gaps.has(GapReason::DocumentQuota, key) && !gaps.has(GapReason::DocumentRejected, key) {
+            gaps.record(GapReason::DocumentRejected, Some(key), None, reason);
+        }
+        if self.held.hold(document, now) {
+            tracing::error!(
+                org = %self.org, app = %self.app, %document, reason,
+                "document put on hold; its changes remain in the mesh until this is resolved"
+            );
+        }
+    }
+
+    /// Whether documents on hold can be retried, which requires requesting them from devices again.
+    pub(crate) fn takes_again(&mut self, now: Instant) -> bool {
+        self.held.take_missed(now)
+    }
+
+    pub(super) fn forget_exchanges(&mut self, document: &DocumentKey) {
+        self.links.values_mut().for_each(|state| state.forget(document));
+        self.waiting.forget_document(document);
+    }
+
+    /// Skips a frame that is malformed or has an invalid document key.
+    pub(super) fn reject_frame(&mut self, link: LinkId, sighting: &DocumentMessage) {
+        match sighting.key() {
+            Err(reason) => self.record_gap(GapReason::MalformedFrame, link, None, reason),
+            Ok("") => {
+                self.record_gap(GapReason::MalformedFrame, link, None, "a document key is empty")
+            }
+            Ok(key) if matches!(sighting, DocumentMessage::Tombstone { .. }) => {
+                self.gaps().clear_document(&abbreviate(key), |_, _| true);
+            }
+            Ok(key) => {
+                let bytes = key.len();
+                let detail =
+                    format!("the key has {bytes} bytes; the limit is {DOCUMENT_KEY_BYTES_MAX}");
+                self.record_gap(GapReason::KeyTooLong, link, Some(&abbreviate(key)), &detail);
+            }
+        }
+        self.count_malformed(link);
+    }
+
+    /// Skips a frame of the windowed-history sync mode, which the gateway doesn't implement.
+    pub(crate) fn skip_windowed_history(&self, link: LinkId, key: &str) {
+        let detail = "the device sent windowed history, which isn't supported";
+        self.record_gap(GapReason::DocumentRejected, link, Some(&abbreviate(key)), detail);
+    }
+
+    /// Updates a document's gaps for events that were accepted from a link. Returns whether the
+    /// document is nested too deeply.
+    pub(super) fn update_gaps(
+        &self,
+        link: LinkId,
+        document: &DocumentKey,
+        replica: &Replica,
+        events: &[NewEvent],
+    ) -> bool {
+        if events.is_empty() {
+            return false;
+        }
+        let (gaps, key, sender) = (self.gaps(), document.as_str(), self.device_of(link));
+        let was_too_deep = gaps.has(GapReason::NestingTooDeep, key);
+        let is_too_deep = !replica.is_deleted()
+            && (was_too_deep
+                || events.iter().any(|event| nesting::may_be_too_deep(&event.patches)))
+            && nesting::is_too_deep(replica.document());
+        gaps.clear_document(key, |reason, device| match reason {
+            // Only the journal knows whether there is room now.
+            GapReason::DocumentQuota => false,
+            GapReason::NestingTooDeep => !is_too_deep,
+            // Another device's write doesn't deliver what this one couldn't.
+            _ => replica.is_deleted() || device.is_none() || device == sender,
+        });
+        if is_too_deep && !was_too_deep {
+            self.record_gap(GapReason::NestingTooDeep, link, Some(key), &too_deep_detail());
+        }
+        is_too_deep
+    }
+
+    /// Restores the gaps of documents that an earlier leader found nested too deeply. They are
+    /// stored, so devices don't send them again.
+    ///
+    /// # Errors
+    /// The committed state can't be read.
+    pub(crate) fn restore_gaps(&self) -> Result<(), ReadError> {
+        let gaps = self.gaps();
+        self.journal.scan_documents(&self.org, &self.app, &mut |key, document| {
+            if document.too_deep == Some(true) {
+                gaps.record(
+                    GapReason::NestingTooDeep,
+                    Some(key.as_str()),
+                    document.holder,
+                    &too_deep_detail(),
+                );
+            }
+            true
+        })
+    }
+
+    /// Records a gap, and logs it once.
+    pub(super) fn record_gap(
+        &self,
+        reason: GapReason,
+        link: LinkId,
+        document: Option<&str>,
+        detail: &str,
+    ) {
+        if self.gaps().record(reason, document, self.device_of(link), detail) {
+            tracing::warn!(
+                org = %self.org, app = %self.app, document, link, reason = reason.name(), detail,
+                "skipped a device's input; the formation is incomplete"
+            );
+        }
+    }
+
+    /// Records or clears the gap of a device that has stopped pushing its writes.
+    pub(crate) fn note_pushing(&self, link: LinkId, is_pushing: bool) {
+        if is_pushing {
+            self.gaps().clear(GapReason::DeviceNotPushing, self.device_of(link));
+        } else {
+            let detail = "the device responds to requests, but doesn't push or list its documents";
+            self.record_gap(GapReason::DeviceNotPushing, link, None, detail);
+        }
+    }
+
+    fn gaps(&self) -> FormationGaps {
+        self.metrics.gaps.of(&self.org, &self.app)
+    }
+
+    fn device_of(&self, link: LinkId) -> Option<PublicKey> {
+        self.links.get(&link).map(|state| state.peer)
+    }
+
+    /// Skips a message that Automerge can't decode or apply.
+    pub(super) fn malformed(&mut self, link: LinkId) {
+        self.record_gap(
+            GapReason::MalformedFrame,
+            link,
+            None,
+            "a sync message or change is invalid",
+        );
+        self.count_malformed(link);
+    }
+
+    fn count_malformed(&mut self, link: LinkId) {
+        self.metrics.frames_malformed.inc();
+        let Some(state) = self.links.get_mut(&link) else { return };
+        state.malformed += 1;
+        if state.malformed == MALFORMED_MAX + 1 {
+            self.closing.push(link);
+        }
+    }
+}
+
+/// Returns a valid key as it is. Shortens a longer one, with a hash that keeps distinct keys distinct.
+fn abbreviate(key: &str) -> String {
+    if key.len() <= DOCUMENT_KEY_BYTES_MAX {
+        return key.to_owned();
+    }
+    let prefix: String = key.chars().take(KEY_PREFIX_CHARS).collect();
+    format!("{prefix}…{}", hex::encode(&Sha256::digest(key)[..4]))
+}
+
+/// Distinguishes size limits from other failures by the error message.
+fn classify(message: &str) -> GapReason {
+    match ["is larger than", "more than can be", "unfolds to"]
+        .iter()
+        .any(|part| message.contains(part))
+    {
+        true => GapReason::DocumentTooLarge,
+        false => GapReason::DocumentRejected,
+    }
+}
+
+fn too_deep_detail() -> String {
+    format!("objects below level {JSON_DEPTH_MAX} read as null")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::document::replica::AbsorbError;
+
+    #[test]
+    fn every_size_limit_is_reported_as_too_large() {
+        for error in [
+            AbsorbError::TooLarge(17 << 20),
+            AbsorbError::Outgrown { what: "document", bytes: 40 << 20 },
+            ChunkError::TooLarge("too many operations").into(),
+        ] {
+            assert_eq!(classify(&error.to_string()), GapReason::DocumentTooLarge, "{error}");
+        }
+        let invalid = AbsorbError::Invalid("duplicate sequence number".into());
+        assert_eq!(classify(&invalid.to_string()), GapReason::DocumentRejected);
+    }
+}
