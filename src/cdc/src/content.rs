@@ -1,4 +1,4 @@
-//! Catch-up from current document content, for a sink that needs events the journal no longer has. (ADR 0050)
+//! Catch-up from current document content, for a sink that needs events the journal no longer has. (ADR 0033)
 //!
 //! ```text
 //!   journal     1:a  2:b  3:a  4:c  5:b │ 6:a …       sequence:document

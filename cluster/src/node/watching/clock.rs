@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Timestamps never decrease, so a single wrong clock would otherwise expire everything immediately, and then
-//! nothing for a long time. See ADR 0022.
+//! nothing for a long time. See ADR 0015.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The versions of a document on which devices disagree (ADR 0057).
+//! The versions of a document on which devices disagree (ADR 0040).
 
 use minicbor::{Decode, Encode};
 

@@ -273,7 +273,7 @@ const SHOWN_ELSEWHERE: &[&str] = &[
     code::INVALID_IDEMPOTENCY_KEY,
     // journal.rs
     code::JOURNAL_FULL,
-    // letters.rs
+    // dead_letters.rs
     code::DEAD_LETTERS_FULL,
     // membership.rs
     code::NODE_REMOVED,
@@ -281,7 +281,7 @@ const SHOWN_ELSEWHERE: &[&str] = &[
     code::NOT_INITIALIZED,
     // sealing.rs
     code::STALE_REWRAP,
-    // callers.rs, enrollment/vouched.rs and versions.rs
+    // callers.rs, enrollment/admission_rules.rs and versions.rs
     code::APPROVAL_REQUIRED,
     code::INVALID_GRANT,
     code::OWN_REQUEST,

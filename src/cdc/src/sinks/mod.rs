@@ -1,4 +1,4 @@
-//! Sink types. Each type has a directory here and a line in the table below. ADR 0051 lists everything else that a
+//! Sink types. Each type has a directory here and a line in the table below. ADR 0034 lists everything else that a
 //! new type needs.
 //!
 //! ```text

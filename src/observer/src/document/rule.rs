@@ -1,4 +1,4 @@
-//! The rule for unrelated histories: which version of a document the gateway shows (ADR 0057, INV-12).
+//! The rule for unrelated histories: which version of a document the gateway shows (ADR 0040, INV-12).
 //!
 //! Devices send no timestamps, so the rule uses what the gateway has seen: who holds the current
 //! version, and whether a device changed its version while it was connected.

@@ -1,4 +1,4 @@
-//! Applies the rule for unrelated histories to the versions that devices report (ADR 0057, INV-12).
+//! Applies the rule for unrelated histories to the versions that devices report (ADR 0040, INV-12).
 //!
 //! ```text
 //!  heads ──► take_heads ──► settled: at most the holders change
