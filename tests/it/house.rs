@@ -1,4 +1,4 @@
-//! The house rules that a tool can check: dependency edges, file sizes, documents that cite tests.
+//! Project conventions that can be checked mechanically: dependencies, sizes, and references in the docs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,14 +8,14 @@ use serde_json::Value;
 
 use crate::support::root;
 
-/// Longest source file, lines. Generated code doesn't count.
+/// Maximum lines per source file, excluding generated code.
 const FILE_LINES_MAX: usize = 500;
 /// Maximum lines per crate, including its tests.
 const CRATE_LINES_MAX: usize = 25_000;
 /// The folders that hold Rust code.
 const SOURCE_FOLDERS: [&str; 5] = ["src", "cluster", "jepsen", "proto", "tests"];
 
-/// Every file under `directory` with this extension, generated code left out.
+/// Returns every file under `directory` with this extension, excluding generated code.
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut open = vec![directory.to_path_buf()];
@@ -91,11 +91,11 @@ fn dependencies_point_one_way() {
         assert!(used.is_disjoint(&server.into()), "{client} depends on the server: {used:?}");
     }
     for impure in ["tokio", "rand", "getrandom", "tonic", "prost"] {
-        assert!(!normal("peat-gateway-state").contains(impure), "the state machine sees {impure}");
+        assert!(!normal("peat-gateway-state").contains(impure), "the state machine depends on {impure}");
     }
 }
 
-/// Returns the source files of a folder that have one of these texts outside comments.
+/// Returns the source files of a folder that contain one of these texts outside comments.
 fn naming(folder: &str, texts: &[&str]) -> Vec<PathBuf> {
     let mut found = files(&root().join(folder), "rs");
     assert!(!found.is_empty(), "{folder} has no sources");
@@ -108,7 +108,7 @@ fn naming(folder: &str, texts: &[&str]) -> Vec<PathBuf> {
 }
 
 #[test]
-fn shapes_limits_and_the_counting_of_refusals_need_no_http() {
+fn api_types_limits_and_rejection_counts_are_independent_of_http() {
     let (shapes, routes) = (root().join("src/api/src/shapes"), root().join("src/api/src"));
     let http = naming("src/api/src/shapes", &["axum", "hyper::", "hyper_util", "tower::"]);
     assert!(http.is_empty(), "API types must not depend on HTTP: {http:#?}");
@@ -171,7 +171,7 @@ fn every_test_that_the_guarantees_cite_exists() {
         .step_by(2)
         .filter(|word| word.matches('_').count() >= 2 && !word.contains(['/', '.', ' ', '-', '<']))
         .collect();
-    assert!(cited.len() >= 11, "each promise cites a test; found only {}", cited.len());
+    assert!(cited.len() >= 11, "each guarantee cites a test; found only {}", cited.len());
     for name in cited {
         assert!(sources.contains(&format!("fn {name}(")), "there is no test `{name}`");
     }
@@ -211,7 +211,7 @@ fn every_error_code_has_a_row_in_the_reference() {
         .flat_map(|path| error_codes_in(&path))
         .collect();
     for known in ["unknown_path", "invalid_job", "invalid_target", "too_stale", "last_voter"] {
-        assert!(codes.contains(known), "codes written like `{known}` aren't recognised");
+        assert!(codes.contains(known), "codes written like `{known}` aren't recognized");
     }
     codes.extend(peat_gateway_state::outcome::code::ALL.iter().map(|code| (*code).to_owned()));
     let page = std::fs::read_to_string(root().join("docs/reference/errors.md")).expect("the page");
