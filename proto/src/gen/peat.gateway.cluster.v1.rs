@@ -23,7 +23,7 @@ pub mod append_response {
     #[allow(clippy::all)]
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Result {
-        /// The log up to this entry is on disk here and matches.
+        /// The log matches up to this entry and is persisted.
         #[prost(message, tag = "1")]
         Accepted(super::Accepted),
         /// The previous entry doesn't match.
@@ -53,7 +53,7 @@ pub struct VoteRequest {
     pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
     #[prost(message, optional, tag = "2")]
     pub last_log: ::core::option::Option<super::super::stored::v1::LogId>,
-    /// The candidate was told to campaign by the leader: leases don't count.
+    /// The leader asked the candidate to campaign, so leader leases don't apply.
     #[prost(bool, tag = "3")]
     pub leadership_transfer: bool,
 }
@@ -114,7 +114,7 @@ pub struct TransferLeaderRequest {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderResponse {
-    /// Whether the target will campaign, or the reason against.
+    /// Whether the target will campaign. If not, `reason` explains why.
     #[prost(bool, tag = "1")]
     pub accepted: bool,
     #[prost(string, tag = "2")]
@@ -123,10 +123,10 @@ pub struct TransferLeaderResponse {
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IdentifyRequest {
-    /// BLAKE3 hash keyed by the cluster token, over what is asked; nodes of one cluster share the token.
+    /// BLAKE3 hash of the request, keyed with the cluster token that all nodes of a cluster share.
     #[prost(bytes = "bytes", tag = "1")]
     pub token_proof: ::prost::bytes::Bytes,
-    /// 32 random bytes, so that the answer can't be an old one.
+    /// 32 random bytes, which prevent replay of an old response.
     #[prost(bytes = "bytes", tag = "2")]
     pub challenge: ::prost::bytes::Bytes,
 }
@@ -135,25 +135,25 @@ pub struct IdentifyRequest {
 pub struct IdentifyResponse {
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// Empty: belongs to no cluster yet.
+    /// Empty if the node doesn't belong to a cluster yet.
     #[prost(bytes = "bytes", tag = "2")]
     pub cluster_id: ::prost::bytes::Bytes,
     #[prost(message, optional, tag = "3")]
     pub member: ::core::option::Option<super::super::stored::v1::Member>,
-    /// The same hash over the challenge and the answering node's id: it knows the token too.
+    /// The same keyed hash over the challenge and the responder's ID, proving that it has the token too.
     #[prost(bytes = "bytes", tag = "4")]
     pub token_proof: ::prost::bytes::Bytes,
     #[prost(message, optional, tag = "20")]
     pub versions: ::core::option::Option<NodeVersions>,
-    /// All members that the node knows; none before its cluster is initialised.
+    /// All members known to the node. Empty until its cluster is initialized.
     #[prost(message, repeated, tag = "5")]
     pub members: ::prost::alloc::vec::Vec<super::super::stored::v1::Member>,
-    /// Random, made at each start of the process: two processes that use copies of one data directory
-    /// differ in it.
+    /// Generated randomly at each process start. Distinguishes two processes that run on copies of the
+    /// same data directory.
     #[prost(uint64, tag = "6")]
     pub boot_id: u64,
 }
-/// The versions of commands and records that a node's build understands.
+/// The range of command and record versions that a node's build supports.
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeVersions {
@@ -161,7 +161,7 @@ pub struct NodeVersions {
     pub min: u32,
     #[prost(uint32, tag = "2")]
     pub max: u32,
-    /// How long until the node agrees that the cluster's version is raised without an operator, ms.
+    /// Milliseconds until the node agrees to raise the cluster version automatically.
     #[prost(uint64, tag = "3")]
     pub agrees_in_ms: u64,
 }
@@ -172,7 +172,7 @@ pub struct AdoptRequest {
     pub token_proof: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub cluster_id: ::prost::bytes::Bytes,
-    /// The node that is meant; another one refuses.
+    /// The intended recipient. Any other node rejects the request.
     #[prost(uint64, tag = "3")]
     pub node_id: u64,
 }
@@ -181,7 +181,7 @@ pub struct AdoptRequest {
 pub struct AdoptResponse {
     #[prost(bool, tag = "1")]
     pub adopted: bool,
-    /// Where not adopted: the cluster that the node belongs to already.
+    /// If not adopted, the cluster that the node already belongs to.
     #[prost(bytes = "bytes", tag = "2")]
     pub cluster_id: ::prost::bytes::Bytes,
 }
@@ -191,24 +191,24 @@ pub struct ProposeRequest {
     /// A CBOR envelope (crate state).
     #[prost(bytes = "bytes", tag = "1")]
     pub envelope: ::prost::bytes::Bytes,
-    /// How long the leader may take, ms.
+    /// The leader's timeout, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub timeout_ms: u64,
-    /// Names the proposal within its stream.
+    /// Identifies the proposal within its stream.
     #[prost(uint64, tag = "3")]
     pub number: u64,
 }
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProposeResponse {
-    /// The proposal that this answers, from 1 on. 0: none; the node is alive and still works on what it has read.
+    /// The proposal's number, starting at 1. 0 is a keepalive: the node is still processing what it has read.
     #[prost(uint64, tag = "5")]
     pub number: u64,
-    /// With `unavailable`: why, for programs; `no_space` or empty.
+    /// Machine-readable reason for `unavailable`: `no_space` or empty.
     #[prost(string, tag = "30")]
     pub code: ::prost::alloc::string::String,
-    /// Without a result: this node leaves. It has answered every proposal up to `number`, has read none
-    /// after it, and ends the stream.
+    /// Set without a result when this node is shutting down. It has responded to every proposal up to
+    /// `number`, has read none after that, and is closing the stream.
     #[prost(bool, tag = "6")]
     pub closing: bool,
     #[prost(oneof = "propose_response::Result", tags = "1, 2, 3, 4")]
@@ -221,10 +221,10 @@ pub mod propose_response {
     pub enum Result {
         #[prost(message, tag = "1")]
         Committed(super::Committed),
-        /// Nothing happened; the leader as this node knows it.
+        /// The request had no effect. Contains the leader known to this node.
         #[prost(message, tag = "2")]
         NotLeader(super::NotLeader),
-        /// Nothing happened, so the caller may try again. Holds the reason.
+        /// The request had no effect and can be retried. Contains the reason.
         #[prost(string, tag = "3")]
         Unavailable(::prost::alloc::string::String),
         /// The outcome is unknown: the request may have been applied.
@@ -246,7 +246,7 @@ pub struct Committed {
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NotLeader {
-    /// 0: none known.
+    /// 0 if no leader is known.
     #[prost(uint64, tag = "1")]
     pub leader: u64,
 }
@@ -272,10 +272,10 @@ pub mod read_index_response {
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadQuestion {
-    /// Names the question within its stream.
+    /// Identifies the request within its stream.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The asker's vote at the time of the question; absent where the asker has never voted.
+    /// The caller's vote when it sent the request. Absent if the caller has never voted.
     #[prost(message, optional, tag = "2")]
     pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
 }
@@ -290,7 +290,7 @@ pub struct ReadAnswer {
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConfirmQuestion {
-    /// Names the question within its stream.
+    /// Identifies the request within its stream.
     #[prost(uint64, tag = "1")]
     pub number: u64,
 }
@@ -299,7 +299,7 @@ pub struct ConfirmQuestion {
 pub struct ConfirmAnswer {
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The voter's vote after the question came; absent where the voter has never voted.
+    /// The voter's vote after it received the request. Absent if the voter has never voted.
     #[prost(message, optional, tag = "2")]
     pub vote: ::core::option::Option<super::super::stored::v1::Vote>,
 }
@@ -321,7 +321,7 @@ pub struct PromisedRequest {}
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PromisedResponse {
-    /// Absent where the asked node knows nothing.
+    /// Absent if the receiving node has no record of the caller.
     #[prost(message, optional, tag = "1")]
     pub promise: ::core::option::Option<super::super::stored::v1::Promise>,
 }
@@ -341,7 +341,7 @@ pub struct StatusResponse {
     pub applied_index: u64,
     #[prost(uint64, tag = "5")]
     pub last_log_index: u64,
-    /// 32 bytes, of the state at `applied_index`.
+    /// 32-byte hash of the state at `applied_index`.
     #[prost(bytes = "bytes", tag = "6")]
     pub state_hash: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "7")]
@@ -350,18 +350,18 @@ pub struct StatusResponse {
     pub build_version: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "20")]
     pub versions: ::core::option::Option<NodeVersions>,
-    /// Log index of the membership that the node uses; several voter sets: a change is under way.
+    /// Log index of the node's effective membership. Multiple voter sets mean that a change is in progress.
     #[prost(uint64, tag = "16")]
     pub membership_index: u64,
     #[prost(message, repeated, tag = "17")]
     pub voter_sets: ::prost::alloc::vec::Vec<super::super::stored::v1::VoterSet>,
-    /// On the leader: how far the others are.
+    /// Replication progress of the other nodes. Set only on the leader.
     #[prost(message, repeated, tag = "18")]
     pub replication: ::prost::alloc::vec::Vec<Replication>,
-    /// What is wrong with the node.
+    /// The node's active alarms.
     #[prost(message, repeated, tag = "30")]
     pub alarms: ::prost::alloc::vec::Vec<Alarm>,
-    /// Unix time in ms by the node's own clock as it answers.
+    /// The node's clock at the time of the response, in Unix milliseconds.
     #[prost(uint64, tag = "40")]
     pub clock_ms: u64,
 }
@@ -375,10 +375,10 @@ pub struct RaiseVersionRequest {
     pub source: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
-    /// Members that are down and needn't say what they support.
+    /// Members that are down and are exempt from reporting their supported versions.
     #[prost(uint64, repeated, tag = "4")]
     pub without: ::prost::alloc::vec::Vec<u64>,
-    /// How the principal signed in. Set from cluster version 7 on.
+    /// The principal's authentication method. Set since cluster version 7.
     #[prost(string, optional, tag = "5")]
     pub method: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -395,16 +395,16 @@ pub mod raise_version_response {
     pub enum Result {
         #[prost(message, tag = "1")]
         Raised(super::VersionRaised),
-        /// Nothing happened; the leader as this node knows it.
+        /// The request had no effect. Contains the leader known to this node.
         #[prost(message, tag = "2")]
         NotLeader(super::NotLeader),
-        /// Nothing happened, so the caller may try again. Holds the reason.
+        /// The request had no effect and can be retried. Contains the reason.
         #[prost(string, tag = "3")]
         Unavailable(::prost::alloc::string::String),
         /// The outcome is unknown: the request may have been applied.
         #[prost(string, tag = "4")]
         Unknown(::prost::alloc::string::String),
-        /// Nothing happened: members that don't support the version, or don't answer.
+        /// The request had no effect because these members don't support the version or don't respond.
         #[prost(string, tag = "5")]
         HeldBack(::prost::alloc::string::String),
     }
@@ -414,23 +414,23 @@ pub mod raise_version_response {
 pub struct VersionRaised {
     #[prost(uint32, tag = "1")]
     pub from: u32,
-    /// The same as `from` where there was nothing to raise.
+    /// Equal to `from` if the version was already current.
     #[prost(uint32, tag = "2")]
     pub to: u32,
-    /// A log index at which the new version holds.
+    /// A log index at which the new version is in effect.
     #[prost(uint64, tag = "3")]
     pub applied_index: u64,
 }
-/// How far a node is, as its leader knows it.
+/// A node's replication progress, as seen by the leader.
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replication {
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// The node's log is known to match up to here; 0 where nothing is known.
+    /// The highest index at which the node's log is known to match; 0 if unknown.
     #[prost(uint64, tag = "2")]
     pub matched_index: u64,
-    /// Milliseconds since the node last answered a heartbeat; absent before the first answer.
+    /// Milliseconds since the node last responded to a heartbeat. Absent until the first response.
     #[prost(uint64, optional, tag = "3")]
     pub last_contact_ms: ::core::option::Option<u64>,
 }
@@ -444,13 +444,13 @@ pub struct MembershipRequest {
     pub source: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
-    /// Refuse unless this is the log index of the membership, which is 0 where nobody has changed it yet.
+    /// Reject the request unless the membership has this log index, which is 0 if it has never changed.
     #[prost(uint64, optional, tag = "4")]
     pub expected_membership: ::core::option::Option<u64>,
-    /// How long the leader may take, ms.
+    /// The leader's timeout, in milliseconds.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
-    /// How the principal signed in. Set from cluster version 7 on.
+    /// The principal's authentication method. Set since cluster version 7.
     #[prost(string, optional, tag = "12")]
     pub method: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(oneof = "membership_request::Order", tags = "6, 7, 8, 9, 10, 11")]
@@ -475,7 +475,7 @@ pub mod membership_request {
         Announce(super::AnnounceMember),
     }
 }
-/// Take in the node that waits at an address.
+/// Adds the node that is waiting at an address.
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddMember {
@@ -498,7 +498,7 @@ pub struct PromoteMember {
 pub struct RemoveMember {
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// The operator's reason for forcing the removal; absent for an ordinary one.
+    /// The operator's reason for forcing the removal. Absent for a normal removal.
     #[prost(string, optional, tag = "2")]
     pub forced: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -509,7 +509,7 @@ pub struct TransferLeadership {
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
 }
-/// A new node asks to be taken in.
+/// A new node's request to join the cluster.
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinMember {
@@ -518,7 +518,7 @@ pub struct JoinMember {
     #[prost(uint64, tag = "2")]
     pub boot_id: u64,
 }
-/// A member says that it runs, and where.
+/// A member announces that it is running, and at which address.
 #[allow(clippy::all)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AnnounceMember {
@@ -540,13 +540,13 @@ pub mod membership_response {
     pub enum Result {
         #[prost(message, tag = "1")]
         Changed(super::MembershipChanged),
-        /// Nothing happened; the leader as this node knows it.
+        /// The request had no effect. Contains the leader known to this node.
         #[prost(message, tag = "2")]
         NotLeader(super::NotLeader),
-        /// Nothing happened: a CBOR refusal (crate state).
+        /// The request was rejected and had no effect. Contains the CBOR-encoded rejection (crate state).
         #[prost(bytes, tag = "3")]
         Refused(::prost::bytes::Bytes),
-        /// Nothing happened, so the caller may try again. Holds the reason.
+        /// The request had no effect and can be retried. Contains the reason.
         #[prost(string, tag = "4")]
         Unavailable(::prost::alloc::string::String),
         /// The outcome is unknown: the request may have been applied.
@@ -557,10 +557,10 @@ pub mod membership_response {
 #[allow(clippy::all)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembershipChanged {
-    /// Log index of the membership afterwards.
+    /// Log index of the resulting membership.
     #[prost(uint64, tag = "1")]
     pub membership_index: u64,
-    /// The node that the order was about; after a transfer, the new leader.
+    /// The node that the request applied to; after a transfer, the new leader.
     #[prost(uint64, tag = "2")]
     pub node_id: u64,
     /// The log index that contains the audit entry.
@@ -585,7 +585,7 @@ pub struct Alarm {
     /// Stable and snake_case.
     #[prost(string, tag = "1")]
     pub code: ::prost::alloc::string::String,
-    /// A sentence for operators, which programs must not parse.
+    /// A human-readable description. Programs must not parse it.
     #[prost(string, tag = "2")]
     pub detail: ::prost::alloc::string::String,
 }
@@ -603,7 +603,7 @@ pub struct StateHashesResponse {
 pub struct IndexedHash {
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    /// 32 bytes, of the state at `index`.
+    /// 32-byte hash of the state at `index`.
     #[prost(bytes = "bytes", tag = "2")]
     pub hash: ::prost::bytes::Bytes,
 }
@@ -618,7 +618,7 @@ pub mod raft_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Replication, elections and snapshots, as consensus asks for them.
+    /// The Raft RPCs: replication, elections and snapshots.
     #[derive(Debug, Clone)]
     pub struct RaftClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -893,7 +893,7 @@ pub mod raft_server {
             tonic::Status,
         >;
     }
-    /// Replication, elections and snapshots, as consensus asks for them.
+    /// The Raft RPCs: replication, elections and snapshots.
     #[derive(Debug)]
     pub struct RaftServer<T> {
         inner: Arc<T>,
@@ -1288,7 +1288,7 @@ pub mod cluster_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// What followers ask of the leader, and nodes of each other before they are a cluster.
+    /// Requests from followers to the leader, and between nodes before they form a cluster.
     #[derive(Debug, Clone)]
     pub struct ClusterClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1369,7 +1369,7 @@ pub mod cluster_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Identifies the asked node. The one call that carries no cluster id.
+        /// Identifies the receiving node. This is the only call that carries no cluster ID.
         pub async fn identify(
             &mut self,
             request: impl tonic::IntoRequest<super::IdentifyRequest>,
@@ -1394,7 +1394,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Identify"));
             self.inner.unary(req, path, codec).await
         }
-        /// Become part of this cluster: a node that belongs to none writes the id down, durably, and agrees.
+        /// Asks the node to become part of this cluster. A node that has no cluster persists the ID and accepts.
         pub async fn adopt(
             &mut self,
             request: impl tonic::IntoRequest<super::AdoptRequest>,
@@ -1416,8 +1416,8 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Adopt"));
             self.inner.unary(req, path, codec).await
         }
-        /// Propose clients' commands at the leader, never forwarded again. One stream carries the proposals
-        /// of all clients of a node; answers come in any order and name the proposal that they answer.
+        /// Proposes client commands on the leader; never forwarded again. One stream carries the proposals
+        /// of all of a node's clients. Responses may arrive in any order and identify their proposal.
         pub async fn propose(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ProposeRequest>,
@@ -1442,8 +1442,8 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Propose"));
             self.inner.streaming(req, path, codec).await
         }
-        /// The index that a linearizable read must have applied. One stream for all reads of a node; answers come in
-        /// order. The asker's vote counts as its confirmation that nobody else leads.
+        /// Returns the index that a linearizable read must wait for. One stream carries all of a node's reads, and
+        /// responses arrive in order. The caller's vote counts as its confirmation that there is no other leader.
         pub async fn read_indexes(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ReadQuestion>,
@@ -1470,7 +1470,7 @@ pub mod cluster_client {
                 );
             self.inner.streaming(req, path, codec).await
         }
-        /// Returns a voter's current vote to the leader. Answers come in order.
+        /// Returns a voter's current vote to the leader. Responses arrive in order.
         pub async fn confirm(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ConfirmQuestion>,
@@ -1495,7 +1495,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Confirm"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Returns the asked node's own status.
+        /// Returns the receiving node's own status.
         pub async fn status(
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
@@ -1517,7 +1517,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Status"));
             self.inner.unary(req, path, codec).await
         }
-        /// Change the cluster's members, or hand leadership on: at the leader, never forwarded again.
+        /// Changes the cluster's membership or transfers leadership. Handled by the leader; never forwarded again.
         pub async fn change_membership(
             &mut self,
             request: impl tonic::IntoRequest<super::MembershipRequest>,
@@ -1547,8 +1547,8 @@ pub mod cluster_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Take a new node in. Asked by that node, of any member, with a proof of the cluster token; the
-        /// member passes it on to the leader.
+        /// Adds a new node. The new node sends this to any member, with proof that it has the cluster token,
+        /// and the member forwards it to the leader.
         pub async fn join(
             &mut self,
             request: impl tonic::IntoRequest<super::JoinRequest>,
@@ -1573,8 +1573,8 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Join"));
             self.inner.unary(req, path, codec).await
         }
-        /// Raise the cluster's version to the newest that every member supports, on the leader. Done again it
-        /// changes nothing.
+        /// Raises the cluster version to the newest that every member supports. Handled by the leader.
+        /// Idempotent.
         pub async fn raise_version(
             &mut self,
             request: impl tonic::IntoRequest<super::RaiseVersionRequest>,
@@ -1601,7 +1601,7 @@ pub mod cluster_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Returns what the caller has promised. A starting node whose disk has less was set back in time.
+        /// Returns the caller's known votes and acks. If a starting node's disk has less, it was rolled back.
         pub async fn promised(
             &mut self,
             request: impl tonic::IntoRequest<super::PromisedRequest>,
@@ -1626,7 +1626,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "Promised"));
             self.inner.unary(req, path, codec).await
         }
-        /// A question for the gateway above consensus, about what only its own node knows.
+        /// An application-level query, outside consensus, for state that only the receiving node has.
         pub async fn ask_local(
             &mut self,
             request: impl tonic::IntoRequest<super::AskLocalRequest>,
@@ -1651,7 +1651,7 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("peat.gateway.cluster.v1.Cluster", "AskLocal"));
             self.inner.unary(req, path, codec).await
         }
-        /// The state hashes that a node still knows, so that nodes can compare where their indexes meet.
+        /// Returns the state hashes that the node retains, so that nodes can compare them at common indexes.
         pub async fn state_hashes(
             &mut self,
             request: impl tonic::IntoRequest<super::StateHashesRequest>,
@@ -1693,7 +1693,7 @@ pub mod cluster_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ClusterServer.
     #[async_trait]
     pub trait Cluster: std::marker::Send + std::marker::Sync + 'static {
-        /// Identifies the asked node. The one call that carries no cluster id.
+        /// Identifies the receiving node. This is the only call that carries no cluster ID.
         async fn identify(
             &self,
             request: tonic::Request<super::IdentifyRequest>,
@@ -1701,7 +1701,7 @@ pub mod cluster_server {
             tonic::Response<super::IdentifyResponse>,
             tonic::Status,
         >;
-        /// Become part of this cluster: a node that belongs to none writes the id down, durably, and agrees.
+        /// Asks the node to become part of this cluster. A node that has no cluster persists the ID and accepts.
         async fn adopt(
             &self,
             request: tonic::Request<super::AdoptRequest>,
@@ -1712,8 +1712,8 @@ pub mod cluster_server {
             >
             + std::marker::Send
             + 'static;
-        /// Propose clients' commands at the leader, never forwarded again. One stream carries the proposals
-        /// of all clients of a node; answers come in any order and name the proposal that they answer.
+        /// Proposes client commands on the leader; never forwarded again. One stream carries the proposals
+        /// of all of a node's clients. Responses may arrive in any order and identify their proposal.
         async fn propose(
             &self,
             request: tonic::Request<tonic::Streaming<super::ProposeRequest>>,
@@ -1724,8 +1724,8 @@ pub mod cluster_server {
             >
             + std::marker::Send
             + 'static;
-        /// The index that a linearizable read must have applied. One stream for all reads of a node; answers come in
-        /// order. The asker's vote counts as its confirmation that nobody else leads.
+        /// Returns the index that a linearizable read must wait for. One stream carries all of a node's reads, and
+        /// responses arrive in order. The caller's vote counts as its confirmation that there is no other leader.
         async fn read_indexes(
             &self,
             request: tonic::Request<tonic::Streaming<super::ReadQuestion>>,
@@ -1739,17 +1739,17 @@ pub mod cluster_server {
             >
             + std::marker::Send
             + 'static;
-        /// Returns a voter's current vote to the leader. Answers come in order.
+        /// Returns a voter's current vote to the leader. Responses arrive in order.
         async fn confirm(
             &self,
             request: tonic::Request<tonic::Streaming<super::ConfirmQuestion>>,
         ) -> std::result::Result<tonic::Response<Self::ConfirmStream>, tonic::Status>;
-        /// Returns the asked node's own status.
+        /// Returns the receiving node's own status.
         async fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusResponse>, tonic::Status>;
-        /// Change the cluster's members, or hand leadership on: at the leader, never forwarded again.
+        /// Changes the cluster's membership or transfers leadership. Handled by the leader; never forwarded again.
         async fn change_membership(
             &self,
             request: tonic::Request<super::MembershipRequest>,
@@ -1757,8 +1757,8 @@ pub mod cluster_server {
             tonic::Response<super::MembershipResponse>,
             tonic::Status,
         >;
-        /// Take a new node in. Asked by that node, of any member, with a proof of the cluster token; the
-        /// member passes it on to the leader.
+        /// Adds a new node. The new node sends this to any member, with proof that it has the cluster token,
+        /// and the member forwards it to the leader.
         async fn join(
             &self,
             request: tonic::Request<super::JoinRequest>,
@@ -1766,8 +1766,8 @@ pub mod cluster_server {
             tonic::Response<super::MembershipResponse>,
             tonic::Status,
         >;
-        /// Raise the cluster's version to the newest that every member supports, on the leader. Done again it
-        /// changes nothing.
+        /// Raises the cluster version to the newest that every member supports. Handled by the leader.
+        /// Idempotent.
         async fn raise_version(
             &self,
             request: tonic::Request<super::RaiseVersionRequest>,
@@ -1775,7 +1775,7 @@ pub mod cluster_server {
             tonic::Response<super::RaiseVersionResponse>,
             tonic::Status,
         >;
-        /// Returns what the caller has promised. A starting node whose disk has less was set back in time.
+        /// Returns the caller's known votes and acks. If a starting node's disk has less, it was rolled back.
         async fn promised(
             &self,
             request: tonic::Request<super::PromisedRequest>,
@@ -1783,7 +1783,7 @@ pub mod cluster_server {
             tonic::Response<super::PromisedResponse>,
             tonic::Status,
         >;
-        /// A question for the gateway above consensus, about what only its own node knows.
+        /// An application-level query, outside consensus, for state that only the receiving node has.
         async fn ask_local(
             &self,
             request: tonic::Request<super::AskLocalRequest>,
@@ -1791,7 +1791,7 @@ pub mod cluster_server {
             tonic::Response<super::AskLocalResponse>,
             tonic::Status,
         >;
-        /// The state hashes that a node still knows, so that nodes can compare where their indexes meet.
+        /// Returns the state hashes that the node retains, so that nodes can compare them at common indexes.
         async fn state_hashes(
             &self,
             request: tonic::Request<super::StateHashesRequest>,
@@ -1800,7 +1800,7 @@ pub mod cluster_server {
             tonic::Status,
         >;
     }
-    /// What followers ask of the leader, and nodes of each other before they are a cluster.
+    /// Requests from followers to the leader, and between nodes before they form a cluster.
     #[derive(Debug)]
     pub struct ClusterServer<T> {
         inner: Arc<T>,
