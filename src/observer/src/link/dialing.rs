@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use peat_gateway_cluster::causes::chain;
@@ -163,7 +163,7 @@ pub(crate) struct DialContext {
 pub(crate) async fn run(dialling: DialContext, targets: Targets, desk: Arc<dyn Enroll>) {
     let callers = InboundLinks::default();
     let mut tasks = JoinSet::new();
-    let dialled: BTreeSet<EndpointId> = targets.keys().copied().collect();
+    let dialled = Arc::new(Mutex::new(targets.keys().copied().collect::<BTreeSet<_>>()));
     let mut silent = BTreeSet::new();
     for (id, target) in targets {
         tasks.spawn(dial(dialling.clone(), callers.clone(), id, target));
@@ -178,21 +178,15 @@ pub(crate) async fn run(dialling: DialContext, targets: Targets, desk: Arc<dyn E
         match accepted {
             None => break,
             Some(Ok(link)) => {
-                let (dialling, caller) = (dialling.clone(), callers.enter(link.peer_id()));
-                tasks.spawn(async move {
-                    if !dialling.access.admits(caller.id, link.remote_address()).await {
-                        return refuse(&link.sender());
-                    }
-                    dialling.troubles.solved(caller.id);
-                    dialling.entrance.serve(link, false, &dialling.shutdown).await;
-                    drop(caller);
-                });
+                let caller = callers.enter(link.peer_id());
+                tasks.spawn(serve_inbound(dialling.clone(), caller, link, Arc::clone(&dialled)));
             }
             // A peer that sends nothing is either an old device that must be dialed, or an outsider. A dialed
             // peer receives the response to a challenge of its choice, which would let an outsider into the
             // mesh. The peer is therefore dialed only if an operator configures it.
             Some(Err((_, error @ LinkError::Mute { peer, .. })))
-                if !dialled.contains(&peer) && silent.len() < SILENT_NAMED_MAX =>
+                if !dialled.lock().unwrap_or_else(PoisonError::into_inner).contains(&peer)
+                    && silent.len() < SILENT_NAMED_MAX =>
             {
                 silent.insert(peer);
                 dialling.troubles.note(peer, &error);
@@ -206,6 +200,35 @@ pub(crate) async fn run(dialling: DialContext, targets: Targets, desk: Arc<dyn E
         while tasks.try_join_next().is_some() {}
     }
     while tasks.join_next().await.is_some() {}
+}
+
+/// Serves an incoming link. If the gateway closes it to start over, the device is dialed from then on, because
+/// peat-node 0.1.1 never redials. `dialled` holds the devices that already have a dialing task.
+async fn serve_inbound(
+    dialling: DialContext,
+    caller: InboundLinkGuard,
+    link: Link,
+    dialled: Arc<Mutex<BTreeSet<EndpointId>>>,
+) {
+    let (id, address, dialect) = (caller.id, link.remote_address(), link.dialect());
+    if !dialling.access.admits(id, address).await {
+        return refuse(&link.sender());
+    }
+    dialling.troubles.solved(id);
+    let ended = dialling.entrance.serve(link, false, &dialling.shutdown).await;
+    let callers = caller.callers.clone();
+    drop(caller);
+    // See `targets` for why devices with the named dialect aren't dialed.
+    if ended.is_some_and(|reason| reason != CloseReason::Refused)
+        && dialect != Dialect::Named
+        && let Some(address) = address
+        && dialled.lock().unwrap_or_else(PoisonError::into_inner).insert(id)
+    {
+        let addresses = vec![address.to_string()];
+        let target = Target { addresses, dialect: Some(dialect), is_named: false };
+        sleep(FAREWELL).await;
+        dial(dialling, callers, id, target).await;
+    }
 }
 
 /// Maintains one connection to one device until shutdown.

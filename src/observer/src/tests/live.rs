@@ -3,11 +3,15 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use peat_gateway_mesh::endpoint::PeerAddress;
+use bytes::Bytes;
+use peat_gateway_mesh::dialect::Dialect;
+use peat_gateway_mesh::endpoint::{MeshEndpoint, PeerAddress};
+use peat_gateway_mesh::formation_key::FormationKey;
+use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::identity;
 use peat_gateway_mesh::node::Change;
 use peat_gateway_state::ids::DocumentKey;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::fake_journal::{FakeJournal, Mode, SECRET};
 use super::observer::{Observer, PATIENCE, app, node, org, put, static_peer};
@@ -131,4 +135,26 @@ async fn formation_keeps_its_port_across_restarts() {
     observer.holds(&node_a, "after an unknown outcome").await;
     observer.stop().await;
     node_a.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn device_that_never_redials_is_dialed_after_the_gateway_closes_its_link() {
+    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
+    let id = identity::endpoint_id(&SECRET, "gateway");
+    let key = FormationKey::from_secret(app().as_str(), &SECRET).unwrap();
+    let secret = identity::endpoint_secret(&SECRET, "node-a");
+    let device = MeshEndpoint::bind(secret, SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
+    let gateway = PeerAddress { id, sockets: vec![bind] };
+    let link = device.connect(&gateway, &key, Dialect::Versioned).await.unwrap();
+    let mut acceptor = device.acceptor(key);
+
+    let payload = Bytes::from_static(b"not a sync message");
+    let malformed = Frame { key: "docs:a".into(), kind: FrameKind::DeltaSync, payload };
+    let until_closed = async { while link.send(malformed.clone()).await.is_ok() {} };
+    timeout(PATIENCE, until_closed).await.expect("the gateway closes the link");
+    let dialed = timeout(PATIENCE, acceptor.accept()).await.expect("the gateway dials");
+    assert_eq!(dialed.unwrap().unwrap().peer_id(), id);
+    observer.stop().await;
+    device.close().await;
 }

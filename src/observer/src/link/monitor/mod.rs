@@ -157,6 +157,8 @@ pub(crate) struct LinkMonitor {
     pushes: Pushes,
     /// The last full sync request whose missing list was investigated.
     checked: Option<Instant>,
+    /// When the last probe of a push check fell due.
+    push_probe_due: Option<Instant>,
 }
 
 impl LinkMonitor {
@@ -186,6 +188,7 @@ impl LinkMonitor {
             probed: None,
             pushes: Pushes::Unknown,
             checked: None,
+            push_probe_due: None,
         }
     }
 
@@ -257,7 +260,7 @@ impl LinkMonitor {
         let is_listing = !has_listed && asked_for < self.list_timeout();
         let was_heard = signs.heard >= self.asked;
         if !has_listed && !is_listing && !was_heard && self.documents > 0 {
-            return Some(LinkAction::Unanswered);
+            return (!self.awaits_push_probe(now)).then_some(LinkAction::Unanswered);
         }
         match signs.heard {
             // The device is preparing its first list.

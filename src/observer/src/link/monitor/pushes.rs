@@ -61,6 +61,7 @@ impl LinkMonitor {
                     self.news += 1;
                     return None;
                 }
+                self.push_probe_due = Some(now);
                 Some(PushCheck::Probe)
             }
             _ => None,
@@ -70,6 +71,12 @@ impl LinkMonitor {
     /// Records that the probe for [`PushCheck::Probe`] was sent.
     pub(crate) fn has_probed_pushes(&mut self, now: Instant, signs: LinkActivity) {
         self.pushes = Pushes::Probed { at: now, sent: signs.sent() };
+    }
+
+    /// Whether the response to a [`PushCheck::Probe`] may still arrive. The link must stay open until then,
+    /// because a closed link would hide the open circuit breaker.
+    pub(super) fn awaits_push_probe(&self, now: Instant) -> bool {
+        self.push_probe_due.is_some_and(|due| now - due <= ANSWER_TIMEOUT)
     }
 
     /// Whether the device has finished processing the last request without sending a list.

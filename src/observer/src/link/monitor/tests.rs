@@ -221,6 +221,17 @@ fn device_that_responds_to_a_probe_but_sends_no_list_has_stopped_pushing() {
 }
 
 #[test]
+fn link_stays_open_until_the_probe_of_a_push_check_times_out() {
+    let mut link = SimulatedLink::new(true, 3);
+    link.watch(0..40, true);
+    link.signs.left_out = true;
+    assert_eq!(link.watch(40..47, false), [(40, LinkAction::Ask)]);
+    let check = link.vigil.check_pushes(link.began + SECOND * 47, link.signs);
+    assert_eq!(check, Some(PushCheck::Probe));
+    assert_eq!(link.watch(47..55, false), [(54, LinkAction::Unanswered)]);
+}
+
+#[test]
 fn previously_empty_device_gets_another_full_sync_before_a_push_check() {
     let mut link = SimulatedLink::new(true, 0);
     link.watch(0..1, false);
