@@ -91,7 +91,10 @@ fn dependencies_point_one_way() {
         assert!(used.is_disjoint(&server.into()), "{client} depends on the server: {used:?}");
     }
     for impure in ["tokio", "rand", "getrandom", "tonic", "prost"] {
-        assert!(!normal("peat-gateway-state").contains(impure), "the state machine depends on {impure}");
+        assert!(
+            !normal("peat-gateway-state").contains(impure),
+            "the state machine depends on {impure}"
+        );
     }
 }
 

@@ -11,10 +11,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists which people and groups have which roles. */
+        /** Lists the role bindings of users and groups. */
         get: operations["list_bindings"];
         put?: never;
-        /** Gives a role to a person or a group. The caller must have all of the role's permissions. */
+        /** Grants a role to a user or a group. The caller must have all of the role's permissions. */
         post: operations["create_binding"];
         delete?: never;
         options?: never;
@@ -32,7 +32,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Takes a role away, at once and on every node. */
+        /** Revokes a role. Takes effect immediately on every node. */
         delete: operations["delete_binding"];
         options?: never;
         head?: never;
@@ -48,7 +48,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Says whether a person may do something, and why. Changes nothing. */
+        /** Checks whether a user has a permission, and explains why. Makes no changes. */
         post: operations["check_access"];
         delete?: never;
         options?: never;
@@ -66,7 +66,7 @@ export interface paths {
         /** Lists the identity providers; there are at most 16. */
         get: operations["list_providers_of_platform"];
         put?: never;
-        /** Adds an identity provider without contacting it. The route `check` tests the provider. */
+        /** Adds an identity provider without contacting it. Use the `check` endpoint to test the provider. */
         post: operations["create_provider_of_platform"];
         delete?: never;
         options?: never;
@@ -81,15 +81,15 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows an identity provider, without its secret. */
+        /** Returns an identity provider, without its secret. */
         get: operations["get_provider_of_platform"];
         put?: never;
         post?: never;
-        /** Deletes an identity provider, with the roles and sessions of its people. */
+        /** Deletes an identity provider, with the roles and sessions of its users. */
         delete: operations["delete_provider_of_platform"];
         options?: never;
         head?: never;
-        /** Changes the given fields of an identity provider. */
+        /** Updates the specified fields of an identity provider. */
         patch: operations["update_provider_of_platform"];
         trace?: never;
     };
@@ -102,7 +102,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Tries an identity provider from this node, and says in words what is wrong. */
+        /** Tests an identity provider from this node, and describes any problems. */
         post: operations["check_provider_of_platform"];
         delete?: never;
         options?: never;
@@ -117,7 +117,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the roles with their permissions, to everybody who is signed in. */
+        /** Lists the roles with their permissions. Available to any authenticated caller. */
         get: operations["list_roles"];
         put?: never;
         post?: never;
@@ -134,7 +134,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the open sessions and their holders. */
+        /** Lists the active sessions and their principals. */
         get: operations["list_sessions"];
         put?: never;
         post?: never;
@@ -154,7 +154,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Ends a session, at once and on every node. */
+        /** Revokes a session. Takes effect immediately on every node. */
         delete: operations["end_session"];
         options?: never;
         head?: never;
@@ -171,7 +171,7 @@ export interface paths {
         /** Lists API tokens, without their secrets. */
         get: operations["list_api_tokens"];
         put?: never;
-        /** Makes an API token. The caller must have all permissions of the token's role. */
+        /** Creates an API token. The caller must have all permissions of the token's role. */
         post: operations["create_api_token"];
         delete?: never;
         options?: never;
@@ -189,7 +189,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Deletes an API token, and ends the sessions that were opened with the token. */
+        /** Deletes an API token and revokes the sessions that were created with it. */
         delete: operations["delete_api_token"];
         options?: never;
         head?: never;
@@ -205,7 +205,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Gives an API token a new secret; the old secret works on for the overlap. */
+        /** Rotates an API token's secret. The old secret remains valid during the overlap period. */
         post: operations["rotate_api_token"];
         delete?: never;
         options?: never;
@@ -220,7 +220,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the certificates of all formations that the caller may read, by organisation, formation and node id. */
+        /** Lists the certificates of all formations that the caller can read, by organization, formation and node ID. */
         get: operations["list_all_certificates"];
         put?: never;
         post?: never;
@@ -237,7 +237,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the nodes and who leads. Asks every node; one that doesn't answer in 1 s is `down`. */
+        /** Returns the nodes and the leader. Queries every node; one that doesn't respond within 1 s is `down`. */
         get: operations["get_cluster"];
         put?: never;
         post?: never;
@@ -254,7 +254,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Searches the audit chain, the newest entry first. */
+        /** Searches the audit chain, newest entry first. */
         get: operations["get_cluster_audit"];
         put?: never;
         post?: never;
@@ -274,8 +274,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Signs the audit chain now, and shows the checkpoint. If all entries are signed already, shows
-         *     the newest checkpoint.
+         * Signs the audit chain immediately and returns the checkpoint. If all entries are already signed,
+         *     returns the latest checkpoint.
          */
         post: operations["sign_cluster_audit"];
         delete?: never;
@@ -292,8 +292,9 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Counts the entries that a search matches.
-         * @description A count by times and numbers alone is always exact. With other conditions, one request looks through 100 000 entries.
+         * Counts the entries that match a search.
+         * @description The count is always exact if only time and entry number filters are used. With other filters, one request
+         *     scans at most 100,000 entries.
          */
         get: operations["count_cluster_audit"];
         put?: never;
@@ -311,7 +312,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows one entry of the audit chain. */
+        /** Returns one entry of the audit chain. */
         get: operations["get_cluster_audit_entry"];
         put?: never;
         post?: never;
@@ -328,7 +329,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Streams the matching entries as a file, the oldest first. A failure on the way breaks the connection off. */
+        /** Streams the matching entries as a file, oldest first. A failure during streaming aborts the connection. */
         get: operations["export_cluster_audit"];
         put?: never;
         post?: never;
@@ -345,12 +346,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the destination and progress of the audit chain's forwarding. */
+        /** Returns the audit chain's forwarding destination and progress. */
         get: operations["get_cluster_audit_forwarding"];
-        /** Forwards the audit chain from its first entry on. Replacing a forwarding keeps its position. */
+        /** Forwards the audit chain, starting with its first entry. Replacing existing settings keeps the position. */
         put: operations["set_cluster_audit_forwarding"];
         post?: never;
-        /** Stops forwarding the audit chain, and deletes the forwarding's credentials and positions. */
+        /** Stops forwarding the audit chain, and deletes the forwarding credentials and positions. */
         delete: operations["end_cluster_audit_forwarding"];
         options?: never;
         head?: never;
@@ -364,7 +365,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows where the audit chain begins and ends, and its newest checkpoint. */
+        /** Returns the audit chain's first and last entry numbers and its latest checkpoint. */
         get: operations["get_cluster_audit_status"];
         put?: never;
         post?: never;
@@ -401,12 +402,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows each member's saved snapshots, when the next is due, and the last failure. Needs no majority. */
+        /** Returns each member's saved snapshots, next scheduled backup, and last failure. Does not require a quorum. */
         get: operations["list_backups"];
         put?: never;
         /**
          * Saves a snapshot on each member that has a backup directory.
-         * @description With the administrator's token this needs no majority.
+         * @description With the admin token, this does not require a quorum.
          */
         post: operations["back_up_now"];
         delete?: never;
@@ -424,7 +425,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Makes the cluster that this node's configuration describes. For a node with `PEAT_BOOTSTRAP=wait`. */
+        /** Bootstraps the cluster described by this node's configuration. For a node with `PEAT_BOOTSTRAP=wait`. */
         post: operations["init_cluster"];
         delete?: never;
         options?: never;
@@ -441,7 +442,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Has this node join a cluster. For a node with `PEAT_BOOTSTRAP=wait`. */
+        /** Joins this node to a cluster. For a node with `PEAT_BOOTSTRAP=wait`. */
         post: operations["join_cluster"];
         delete?: never;
         options?: never;
@@ -456,7 +457,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the sealing key, each node's keys, and the progress of the newest re-wrap. */
+        /** Returns the active encryption key, each node's keys, and the progress of the most recent rewrap. */
         get: operations["get_keys"];
         put?: never;
         post?: never;
@@ -473,7 +474,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Counts sealed secrets by the name of their sealing key. Reads every sealed secret. */
+        /** Counts encrypted secrets by the name of their encryption key. Reads every encrypted secret. */
         get: operations["get_keys_in_use"];
         put?: never;
         post?: never;
@@ -492,7 +493,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Re-wraps everything that isn't sealed with the newest version of the key that seals. */
+        /** Rewraps every secret that isn't encrypted with the latest version of the active encryption key. */
         post: operations["rewrap_keys"];
         delete?: never;
         options?: never;
@@ -510,8 +511,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Makes this node's configured key the sealing key, and re-wraps every secret. If that key already
-         *     seals, its provider first makes a new version.
+         * Makes this node's configured key the active encryption key, and rewraps every secret. If that key is
+         *     already active, its provider first creates a new version.
          */
         post: operations["rotate_keys"];
         delete?: never;
@@ -529,7 +530,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Adds the node that waits at an address as a learner. The learner is promoted after catching up. */
+        /** Adds the node waiting at the given address as a learner. The learner is promoted once it has caught up. */
         post: operations["add_member"];
         delete?: never;
         options?: never;
@@ -547,7 +548,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Removes a member for good: its process ends, and its id never comes back. */
+        /** Removes a member permanently. Its process exits, and its ID can never rejoin. */
         delete: operations["remove_member"];
         options?: never;
         head?: never;
@@ -581,9 +582,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Lets a restored cluster deliver and observe meshes. A restored cluster waits for this request
-         *     because its backup lacks later revocations and deliveries. Repeating the request changes
-         *     nothing.
+         * Allows a restored cluster to deliver events and observe meshes. A restored cluster waits for this
+         *     request because its backup lacks later revocations and deliveries. The request is idempotent.
          */
         post: operations["release_cluster"];
         delete?: never;
@@ -599,14 +599,14 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the settings that all nodes share. */
+        /** Returns the cluster-wide settings. */
         get: operations["get_settings"];
         put?: never;
         post?: never;
         delete?: never;
         options?: never;
         head?: never;
-        /** Changes the cluster's settings. Omitted fields keep their values. */
+        /** Updates the cluster settings. Omitted fields keep their values. */
         patch: operations["update_settings"];
         trace?: never;
     };
@@ -618,8 +618,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Streams a snapshot of the whole state, as new as the request demands; secrets in it are sealed.
-         *     The stream checks itself: `peat-gateway snapshot inspect` says whether all of it arrived.
+         * Streams a snapshot of the entire state at the requested consistency. Secrets in it are encrypted.
+         *     The stream is self-verifying: `peat-gateway snapshot inspect` reports whether it is complete.
          */
         get: operations["get_snapshot"];
         put?: never;
@@ -639,7 +639,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Transfers leadership to another voter, and waits until that voter leads. */
+        /** Transfers leadership to another voter, and waits until that voter is the leader. */
         post: operations["transfer_leadership"];
         delete?: never;
         options?: never;
@@ -657,8 +657,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Finishes an upgrade: raises the cluster's version to the newest that every member supports. No
-         *     older build can rejoin afterwards. Repeating the request changes nothing.
+         * Finishes an upgrade by raising the cluster version to the newest that every member supports. Older
+         *     builds can't rejoin afterward. The request is idempotent.
          */
         post: operations["finish_upgrade"];
         delete?: never;
@@ -674,7 +674,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows each member's uptime, disk, clock and certificates. Needs no majority. */
+        /** Returns each member's uptime, disk, clock and certificates. Does not require a quorum. */
         get: operations["list_vitals"];
         put?: never;
         post?: never;
@@ -711,7 +711,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the devices that wait or were denied in all formations that the caller may read. */
+        /** Lists the pending and denied devices in all formations that the caller can read. */
         get: operations["list_all_enrollments"];
         put?: never;
         post?: never;
@@ -728,7 +728,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Counts the devices that wait or were denied, by formation. */
+        /** Counts the pending and denied devices, by formation. */
         get: operations["count_enrollments"];
         put?: never;
         post?: never;
@@ -747,7 +747,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Approves or denies several devices. Each decision succeeds or fails alone; the results are in their order. */
+        /**
+         * Approves or denies several devices. Each decision succeeds or fails independently, and the results are
+         *     returned in request order.
+         */
         post: operations["decide_enrollments"];
         delete?: never;
         options?: never;
@@ -762,7 +765,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows journal heads and sinks' cursors over the last 15 minutes, or since this node started. */
+        /** Returns journal heads and sink cursors for the last 15 minutes, or since this node started. */
         get: operations["get_flow"];
         put?: never;
         post?: never;
@@ -779,7 +782,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the node's health. Always answers 200, as scripts for earlier gateways expect. */
+        /** Returns the node's health. The status is always 200, as scripts for earlier gateways expect. */
         get: operations["health"];
         put?: never;
         post?: never;
@@ -796,7 +799,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the last 50 jobs of an organisation or of the cluster, the newest first. */
+        /** Lists the last 50 jobs of an organization or of the cluster, newest first. */
         get: operations["list_jobs"];
         put?: never;
         /** Starts the verification of an audit chain, or a backup. */
@@ -814,7 +817,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows a job and its progress. */
+        /** Returns a job and its progress. */
         get: operations["get_job"];
         put?: never;
         post?: never;
@@ -833,7 +836,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Cancels a redrive or a verification. Letters that are being sent at that moment may still arrive. */
+        /** Cancels a redrive or a verification. Dead letters that are already in flight may still be delivered. */
         post: operations["cancel_job"];
         delete?: never;
         options?: never;
@@ -849,8 +852,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Reports whether the process is alive, regardless of the cluster. Answers 503 when the disk has
-         *     been stuck for so long that the process should be restarted.
+         * Reports whether the process is alive, regardless of the cluster state. Returns 503 if the disk has
+         *     been stalled for so long that the process should be restarted.
          */
         get: operations["livez"];
         put?: never;
@@ -869,8 +872,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Shows this node's metrics as Prometheus text. Series that name organisations are shown only to
-         *     callers who may read them.
+         * Returns this node's metrics in the Prometheus text format. Series with an organization label are
+         *     included only for callers with permission to read them.
          */
         get: operations["metrics"];
         put?: never;
@@ -888,7 +891,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the OpenAPI document of this API. */
+        /** Returns the OpenAPI document of this API. */
         get: operations["openapi"];
         put?: never;
         post?: never;
@@ -905,10 +908,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists organisations by id. */
+        /** Lists organizations by ID. */
         get: operations["list_organizations"];
         put?: never;
-        /** Creates an organisation. */
+        /** Creates an organization. */
         post: operations["create_organization"];
         delete?: never;
         options?: never;
@@ -923,15 +926,15 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows an organisation. */
+        /** Returns an organization. */
         get: operations["get_organization"];
         put?: never;
         post?: never;
-        /** Deletes an organisation with its formations, sinks, documents and journal. Its audit chain stays. */
+        /** Deletes an organization with its formations, sinks, documents and journal. Its audit chain is retained. */
         delete: operations["delete_organization"];
         options?: never;
         head?: never;
-        /** Changes an organisation. */
+        /** Updates an organization. */
         patch: operations["update_organization"];
         trace?: never;
     };
@@ -942,10 +945,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the open requests for consent, oldest first. There are at most 100. */
+        /** Lists the open approval requests, oldest first. There are at most 100. */
         get: operations["list_approvals"];
         put?: never;
-        /** Asks for a second person's consent. */
+        /** Requests a second person's approval. */
         post: operations["request_approval"];
         delete?: never;
         options?: never;
@@ -963,7 +966,7 @@ export interface paths {
         get?: never;
         put?: never;
         post?: never;
-        /** Withdraws or denies a request for consent. */
+        /** Withdraws or denies an approval request. */
         delete: operations["delete_approval"];
         options?: never;
         head?: never;
@@ -979,7 +982,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Consents to another person's request. */
+        /** Approves another person's request. */
         post: operations["approve_act"];
         delete?: never;
         options?: never;
@@ -994,7 +997,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Searches the audit chain, the newest entry first. */
+        /** Searches the audit chain, newest entry first. */
         get: operations["get_audit"];
         put?: never;
         post?: never;
@@ -1014,8 +1017,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Signs the audit chain now, and shows the checkpoint. If all entries are signed already, shows
-         *     the newest checkpoint.
+         * Signs the audit chain immediately and returns the checkpoint. If all entries are already signed,
+         *     returns the latest checkpoint.
          */
         post: operations["sign_audit"];
         delete?: never;
@@ -1032,8 +1035,9 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Counts the entries that a search matches.
-         * @description A count by times and numbers alone is always exact. With other conditions, one request looks through 100 000 entries.
+         * Counts the entries that match a search.
+         * @description The count is always exact if only time and entry number filters are used. With other filters, one request
+         *     scans at most 100,000 entries.
          */
         get: operations["count_audit"];
         put?: never;
@@ -1051,7 +1055,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows one entry of the audit chain. */
+        /** Returns one entry of the audit chain. */
         get: operations["get_audit_entry"];
         put?: never;
         post?: never;
@@ -1068,7 +1072,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Streams the matching entries as a file, the oldest first. A failure on the way breaks the connection off. */
+        /** Streams the matching entries as a file, oldest first. A failure during streaming aborts the connection. */
         get: operations["export_audit"];
         put?: never;
         post?: never;
@@ -1085,12 +1089,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the destination and progress of the audit chain's forwarding. */
+        /** Returns the audit chain's forwarding destination and progress. */
         get: operations["get_audit_forwarding"];
-        /** Forwards the audit chain from its first entry on. Replacing a forwarding keeps its position. */
+        /** Forwards the audit chain, starting with its first entry. Replacing existing settings keeps the position. */
         put: operations["set_audit_forwarding"];
         post?: never;
-        /** Stops forwarding the audit chain, and deletes the forwarding's credentials and positions. */
+        /** Stops forwarding the audit chain, and deletes the forwarding credentials and positions. */
         delete: operations["end_audit_forwarding"];
         options?: never;
         head?: never;
@@ -1105,8 +1109,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Shows refused requests of an organisation's devices, the newest first, counted per source and minute. They are
-         *     entries of the cluster's chain.
+         * Lists rejected requests from an organization's devices, newest first, aggregated by source and minute.
+         *     These are entries of the cluster's chain.
          */
         get: operations["get_refused_devices"];
         put?: never;
@@ -1124,7 +1128,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows where the audit chain begins and ends, and its newest checkpoint. */
+        /** Returns the audit chain's first and last entry numbers and its latest checkpoint. */
         get: operations["get_audit_status"];
         put?: never;
         post?: never;
@@ -1161,7 +1165,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists an organisation's formations by id. */
+        /** Lists an organization's formations by ID. */
         get: operations["list_formations"];
         put?: never;
         /** Creates a formation with its root of trust. */
@@ -1179,7 +1183,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows a formation. */
+        /** Returns a formation. */
         get: operations["get_formation"];
         put?: never;
         post?: never;
@@ -1187,7 +1191,7 @@ export interface paths {
         delete: operations["delete_formation"];
         options?: never;
         head?: never;
-        /** Changes a formation. */
+        /** Updates a formation. */
         patch: operations["update_formation"];
         trace?: never;
     };
@@ -1215,10 +1219,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists a formation's certificates by node id. Expired and revoked ones are among them for 30 days. */
+        /** Lists a formation's certificates by node ID. Expired and revoked certificates are listed for 30 days. */
         get: operations["list_certificates"];
         put?: never;
-        /** Certifies a key, or certifies it anew with other rights. */
+        /** Issues a certificate for a key, or reissues it with a different tier or permissions. */
         post: operations["issue_certificate"];
         delete?: never;
         options?: never;
@@ -1233,7 +1237,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows a mesh node's newest certificate. */
+        /** Returns a device's latest certificate. */
         get: operations["get_certificate"];
         put?: never;
         post?: never;
@@ -1250,7 +1254,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Says who let a device in, and when. */
+        /** Returns who admitted a device, and when. */
         get: operations["get_admission"];
         put?: never;
         post?: never;
@@ -1269,7 +1273,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Revokes a mesh node's certificate, and its key for as long as the formation exists. */
+        /** Revokes a device's certificate. Its key stays revoked for as long as the formation exists. */
         post: operations["revoke_certificate"];
         delete?: never;
         options?: never;
@@ -1284,7 +1288,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Counts a formation's documents and their bytes, in all and per collection. */
+        /** Returns the number and size of a formation's documents, in total and per collection. */
         get: operations["count_documents"];
         put?: never;
         post?: never;
@@ -1301,7 +1305,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the secret credentials with which a node joins the formation's mesh. */
+        /** Returns the secret credentials that a device uses to join the formation's mesh. */
         get: operations["get_mesh_credentials"];
         put?: never;
         post?: never;
@@ -1320,7 +1324,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Registers a certificate that a mesh node with the permission to enrol others has signed. */
+        /** Registers a certificate that was signed by a device with permission to enroll others. */
         post: operations["register_certificate"];
         delete?: never;
         options?: never;
@@ -1337,7 +1341,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Gets a code that a device without a keyboard shows to a person. The device then asks `enroll` or `token` with it. */
+        /**
+         * Returns a device code, which a device without a keyboard displays to a user. The device then polls `enroll`
+         *     or `token` with the code.
+         */
         post: operations["begin_device_enrollment"];
         delete?: never;
         options?: never;
@@ -1352,7 +1359,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists a formation's documents, deleted ones too. */
+        /** Lists a formation's documents, including deleted ones. */
         get: operations["list_documents"];
         put?: never;
         post?: never;
@@ -1369,7 +1376,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows a document with its content. Percent-encode the key; a `/` in it is `%2F`. */
+        /** Returns a document with its content. Percent-encode the key; a `/` in it is `%2F`. */
         get: operations["get_document"];
         put?: never;
         post?: never;
@@ -1386,7 +1393,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists a document's changes, the newest first. A deleted document has none. */
+        /** Lists a document's changes, newest first. A deleted document has none. */
         get: operations["list_document_changes"];
         put?: never;
         post?: never;
@@ -1406,9 +1413,9 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Enrols a device in a formation, or notes that it waits for an operator (202). The device repeats
-         *     the request with the same key until there is a decision, and after a lost answer. A repetition
-         *     gets the same certificate, or a new one from `renew_after` on.
+         * Enrolls a device in a formation, or records its request as pending operator approval (202). The device
+         *     retries with the same key until there is a decision, and after a lost response. A retry returns the
+         *     same certificate, or a new one once `renew_after` is reached.
          */
         post: operations["enroll"];
         delete?: never;
@@ -1424,7 +1431,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the devices that wait for an operator or were denied. */
+        /** Lists the enrollment requests that are pending approval or were denied. */
         get: operations["list_enrollment_requests"];
         put?: never;
         post?: never;
@@ -1443,7 +1450,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Admits a waiting device. The device's next request returns the certificate. */
+        /** Approves a pending device. The device's next request returns the certificate. */
         post: operations["approve_enrollment"];
         delete?: never;
         options?: never;
@@ -1460,7 +1467,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Denies a waiting device. For 7 days, the device's requests are answered with the denial. */
+        /** Denies a pending device. The device's requests return the denial for 7 days. */
         post: operations["deny_enrollment"];
         delete?: never;
         options?: never;
@@ -1477,7 +1484,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Takes a denial back: the device waits again. Needs cluster version 7. */
+        /** Reverses a denial, so that the device is pending again. Requires cluster version 7. */
         post: operations["reopen_enrollment"];
         delete?: never;
         options?: never;
@@ -1512,8 +1519,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Renews a certificate for the holder of its key, once two thirds of its time are over. An earlier
-         *     request, or one with a replaced certificate, gets the newest existing certificate.
+         * Renews a certificate for the holder of its key, once two thirds of its lifetime have passed. An earlier
+         *     request, or one with a superseded certificate, returns the latest existing certificate.
          */
         post: operations["renew_certificate"];
         delete?: never;
@@ -1531,7 +1538,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Observes a formation's mesh again. */
+        /** Resumes observing a formation's mesh. */
         post: operations["resume_formation"];
         delete?: never;
         options?: never;
@@ -1546,7 +1553,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the keys that were revoked in a formation. */
+        /** Lists a formation's revoked keys. */
         get: operations["list_revocations"];
         put?: never;
         post?: never;
@@ -1597,7 +1604,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists a formation's enrolment tokens, without their secrets. */
+        /** Lists a formation's enrollment tokens, without their secrets. */
         get: operations["list_tokens"];
         put?: never;
         post?: never;
@@ -1617,7 +1624,7 @@ export interface paths {
         /** Lists the identity providers; there are at most 16. */
         get: operations["list_providers"];
         put?: never;
-        /** Adds an identity provider without contacting it. The route `check` tests the provider. */
+        /** Adds an identity provider without contacting it. Use the `check` endpoint to test the provider. */
         post: operations["create_provider"];
         delete?: never;
         options?: never;
@@ -1632,15 +1639,15 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows an identity provider, without its secret. */
+        /** Returns an identity provider, without its secret. */
         get: operations["get_provider"];
         put?: never;
         post?: never;
-        /** Deletes an identity provider, with the roles and sessions of its people. */
+        /** Deletes an identity provider, with the roles and sessions of its users. */
         delete: operations["delete_provider"];
         options?: never;
         head?: never;
-        /** Changes the given fields of an identity provider. */
+        /** Updates the specified fields of an identity provider. */
         patch: operations["update_provider"];
         trace?: never;
     };
@@ -1653,7 +1660,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Tries an identity provider from this node, and says in words what is wrong. */
+        /** Tests an identity provider from this node, and describes any problems. */
         post: operations["check_provider"];
         delete?: never;
         options?: never;
@@ -1668,7 +1675,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows events in sequence. Events that every enabled sink has acknowledged may be gone. */
+        /** Lists events in sequence order. Events that every enabled sink has acknowledged may have been trimmed. */
         get: operations["get_journal"];
         put?: never;
         post?: never;
@@ -1686,8 +1693,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Follows the journal live. Each message `event` carries one event and its sequence as id; a message
-         *     `trimmed` says up to which sequence events were gone before they could be sent.
+         * Follows the journal live. Each `event` message contains one event, with its sequence number as the ID. A
+         *     `trimmed` message reports the sequence number up to which events were trimmed before they could be sent.
          */
         get: operations["follow_journal"];
         put?: never;
@@ -1705,7 +1712,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists all admission rules in the order in which they are tried. */
+        /** Lists all admission rules in evaluation order. */
         get: operations["list_rules"];
         put?: never;
         /** Creates an admission rule. */
@@ -1725,7 +1732,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Shows each rule's verdict on a proof or on plain claims. Nothing is stored, and the proof isn't used up. */
+        /**
+         * Evaluates each rule against a credential or a set of claims. Nothing is stored, and the credential is
+         *     not consumed.
+         */
         post: operations["simulate_rules"];
         delete?: never;
         options?: never;
@@ -1740,9 +1750,9 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows an admission rule. */
+        /** Returns an admission rule. */
         get: operations["get_rule"];
-        /** Replaces an admission rule as a whole. */
+        /** Replaces an entire admission rule. */
         put: operations["replace_rule"];
         post?: never;
         /** Deletes an admission rule. Devices that the rule admitted keep their certificates. */
@@ -1759,10 +1769,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists an organisation's sinks by id. */
+        /** Lists an organization's sinks by ID. */
         get: operations["list_sinks"];
         put?: never;
-        /** Creates a sink. A webhook without a signing secret gets one; only this answer shows it. */
+        /** Creates a sink. If a webhook has no signing secret, one is generated and returned only in this response. */
         post: operations["create_sink"];
         delete?: never;
         options?: never;
@@ -1780,8 +1790,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Tries a sink out without saving it: makes the checks of a creation, and sends an event of the
-         *     kind `test`.
+         * Tests a sink without saving it. Runs the same validation as creating the sink, and sends a `test`
+         *     event.
          */
         post: operations["test_new_sink"];
         delete?: never;
@@ -1797,7 +1807,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows a sink, without its credentials. */
+        /** Returns a sink, without its credentials. */
         get: operations["get_sink"];
         put?: never;
         post?: never;
@@ -1805,7 +1815,7 @@ export interface paths {
         delete: operations["delete_sink"];
         options?: never;
         head?: never;
-        /** Changes a sink. */
+        /** Updates a sink. */
         patch: operations["update_sink"];
         trace?: never;
     };
@@ -1816,7 +1826,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists a sink's last 100 attempts, the newest first. */
+        /** Lists a sink's last 100 delivery attempts, newest first. */
         get: operations["list_attempts"];
         put?: never;
         post?: never;
@@ -1833,7 +1843,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows which credentials a sink has, and since when. */
+        /** Returns the names of a sink's credentials, and when they were set. */
         get: operations["get_credential_names"];
         put?: never;
         post?: never;
@@ -1850,7 +1860,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows a sink's position in the journal, and its lag. */
+        /** Returns a sink's position in the journal, and its lag. */
         get: operations["get_cursor"];
         put?: never;
         post?: never;
@@ -1868,9 +1878,10 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Lists a sink's dead letters by sequence.
-         * @description An event that the sink refuses for good leaves the queue, so that everything else goes on. With `order: strict` later
-         *     events of its document wait behind it. A sink has at most 10,000 dead letters; then it is suspended.
+         * Lists a sink's dead letters by sequence number.
+         * @description An event that the sink permanently rejects is removed from the queue, so that other deliveries can continue.
+         *     With `order: strict`, it blocks later events of the same document. A sink is suspended when it reaches the
+         *     limit of 10,000 dead letters.
          */
         get: operations["list_letters"];
         put?: never;
@@ -1890,7 +1901,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Discards dead letters for good. Events that wait behind these letters are delivered. */
+        /** Discards dead letters permanently. Events that they were blocking are then delivered. */
         post: operations["discard_letters"];
         delete?: never;
         options?: never;
@@ -1908,9 +1919,9 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Delivers refused dead letters again, in order per document. Events that wait behind these
-         *     letters follow.
-         * @description Where letters were redriven, the header `Location` names the job that shows their progress.
+         * Redelivers rejected dead letters, in order per document. Events that they were blocking are delivered
+         *     afterward.
+         * @description If any dead letters were redriven, the `Location` header points to the job that tracks their progress.
          */
         post: operations["redrive_letters"];
         delete?: never;
@@ -1926,7 +1937,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows a dead letter with its event. */
+        /** Returns a dead letter with its event. */
         get: operations["get_letter"];
         put?: never;
         post?: never;
@@ -1963,8 +1974,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Delivers to a sink again, from where it stopped. Where the journal no longer has those events, the sink gets the
-         *     documents that changed since, as they are now.
+         * Resumes delivery to a sink from where it stopped. If those events are no longer in the journal, the sink
+         *     receives the current state of the documents that have changed since.
          */
         post: operations["resume_sink"];
         delete?: never;
@@ -1983,8 +1994,8 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Sets a sink's cursor: events from there on are delivered, again if need be, and earlier events
-         *     are not. Dead letters stay.
+         * Moves a sink's cursor. Events from that position onward are delivered, even if they were delivered
+         *     before, and earlier events are skipped. Dead letters are retained.
          */
         post: operations["seek_sink"];
         delete?: never;
@@ -2000,7 +2011,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows a sink's state: since when, why, and how far behind. */
+        /** Returns a sink's state, when and why it entered that state, and its lag. */
         get: operations["get_sink_status"];
         put?: never;
         post?: never;
@@ -2019,7 +2030,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Sends an event of the kind `test` through the sink's real client, from this node, and shows what came back. */
+        /** Sends a `test` event from this node through the sink's real client, and returns the result. */
         post: operations["test_sink"];
         delete?: never;
         options?: never;
@@ -2036,7 +2047,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Makes an enrolment token. */
+        /** Creates an enrollment token. */
         post: operations["create_token"];
         delete?: never;
         options?: never;
@@ -2051,11 +2062,11 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows an enrolment token, without its secret. */
+        /** Returns an enrollment token, without its secret. */
         get: operations["get_token"];
         put?: never;
         post?: never;
-        /** Deletes an enrolment token. */
+        /** Deletes an enrollment token. */
         delete: operations["delete_token"];
         options?: never;
         head?: never;
@@ -2072,7 +2083,7 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Ends an enrolment token: it admits nobody from then on. Enrolled devices keep their
+         * Revokes an enrollment token, so that no more devices can enroll with it. Enrolled devices keep their
          *     certificates.
          */
         post: operations["revoke_token"];
@@ -2089,9 +2100,9 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Says whether dangerous acts take two people. */
+        /** Returns whether dangerous actions require a second person's approval. */
         get: operations["get_two_person_rule"];
-        /** Switches the two-person rule on or off. Switching it off takes two people. */
+        /** Enables or disables the two-person rule. Disabling it requires a second person's approval. */
         put: operations["set_two_person_rule"];
         post?: never;
         delete?: never;
@@ -2107,7 +2118,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows what an organisation uses of each quota. */
+        /** Returns an organization's usage of each quota. */
         get: operations["get_usage"];
         put?: never;
         post?: never;
@@ -2124,7 +2135,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Says whether this node can serve; 503 while it can't. Route requests elsewhere then. */
+        /** Reports whether this node is ready to serve requests. While it returns 503, route requests to other nodes. */
         get: operations["readyz"];
         put?: never;
         post?: never;
@@ -2142,7 +2153,7 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Searches by id, name or key. Returns at most 20 hits that the caller may read, exact matches
+         * Searches by ID, name or key. Returns at most 20 hits that the caller can read, exact matches
          *     first.
          */
         get: operations["search"];
@@ -2161,12 +2172,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Says who the caller is and what the caller may do. */
+        /** Returns the caller's identity and permissions. */
         get: operations["get_session"];
         put?: never;
-        /** Exchanges the bearer token for a session's cookie, so that no script of a page holds the token. */
+        /** Exchanges the bearer token for a session cookie, so that scripts in the page don't hold the token. */
         post: operations["create_session"];
-        /** Signs out: ends the current session, or all of the caller's sessions. */
+        /** Signs out by revoking the current session, or all of the caller's sessions. */
         delete: operations["delete_session"];
         options?: never;
         head?: never;
@@ -2180,10 +2191,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Takes an OpenID provider's answer, and signs the browser in. */
+        /** Handles an OpenID provider's response and signs the browser in. */
         get: operations["take_redirected_answer"];
         put?: never;
-        /** Takes a SAML provider's answer, and signs the browser in. */
+        /** Handles a SAML provider's response and signs the browser in. */
         post: operations["take_posted_answer"];
         delete?: never;
         options?: never;
@@ -2200,7 +2211,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Begins a program's sign-in with a code that the person approves on any machine. */
+        /** Starts a program's sign-in with a device code, which the user approves on any machine. */
         post: operations["begin_sign_in_by_code"];
         delete?: never;
         options?: never;
@@ -2215,10 +2226,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Sends the browser to the provider, or signs the holder of the connection's client certificate in. */
+        /** Redirects the browser to the provider, or signs in the user with the connection's client certificate. */
         get: operations["begin_sign_in"];
         put?: never;
-        /** Begins a program's sign-in with a browser on the same machine. */
+        /** Starts a program's sign-in through a browser on the same machine. */
         post: operations["begin_terminal_sign_in"];
         delete?: never;
         options?: never;
@@ -2235,7 +2246,10 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Ends the sessions that an OpenID provider's `logout_token` names. (OpenID Connect Back-Channel Logout 1.0) */
+        /**
+         * Revokes the sessions identified by an OpenID provider's `logout_token` (OpenID Connect Back-Channel
+         *     Logout 1.0).
+         */
         post: operations["back_channel_logout"];
         delete?: never;
         options?: never;
@@ -2250,7 +2264,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Shows the gateway's metadata as a SAML service provider. */
+        /** Returns the gateway's SAML service provider metadata. */
         get: operations["service_provider_metadata"];
         put?: never;
         post?: never;
@@ -2267,7 +2281,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists the providers to sign in with. The answer reveals no organisation other than `org_id`. */
+        /** Lists the providers available for sign-in. The response reveals no organization other than `org_id`. */
         get: operations["list_sign_in_methods"];
         put?: never;
         post?: never;
@@ -2286,7 +2300,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Finishes a program's sign-in, and shows the session's secret once. */
+        /** Completes a program's sign-in, and returns the session secret once. */
         post: operations["redeem_sign_in"];
         delete?: never;
         options?: never;
@@ -2302,9 +2316,10 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Streams notices of changes that the caller may read. Needs no majority.
-         * @description The messages are `hello` (WatchHello), `changed` (a list of ChangedPath), `flow` (a Flow by each organisation's path),
-         *     `cluster` (ClusterView) and `reset` (read everything anew). Each has a log index as its id.
+         * Streams notifications of changes that the caller can read. Does not require a quorum.
+         * @description The messages are `hello` (WatchHello), `changed` (a list of ChangedPath), `flow` (a Flow for each
+         *     organization, keyed by path), `cluster` (ClusterView) and `reset` (reload all data). Each message has a log
+         *     index as its ID.
          */
         get: operations["watch"];
         put?: never;
@@ -2320,66 +2335,66 @@ export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
         /**
-         * @description Which mesh nodes the gateway takes changes from. A key whose certificate was revoked is always refused.
+         * @description The devices from which the gateway accepts changes. A key with a revoked certificate is always rejected.
          * @enum {string}
          */
         Access: "automatic" | "certified" | "secret";
-        /** @description A query whether a person has a permission in a given scope. */
+        /** @description A request to check whether a user has a permission in a given scope. */
         AccessQuestion: {
-            /** @description The formation in which the person would act. */
+            /** @description The formation in which to check the permission. */
             app_id?: string | null;
-            /** @description The person's groups. Default: the groups of the person's newest session. */
+            /** @description The user's groups. Default: the groups in the user's most recent session. */
             groups?: string[] | null;
-            /** @description The person's name at that provider. */
+            /** @description The user's name at that provider. */
             name: string;
-            /** @description The organisation in which the person would act; left out for the platform. */
+            /** @description The organization in which to check the permission; omit it for the platform. */
             org_id?: string | null;
-            /** @description What the person would do, as `resource:verb`. */
+            /** @description The permission to check, as `resource:verb`. */
             permission: string;
-            /** @description The identity provider: `ORG:ID`, or `ID` for one of the platform. */
+            /** @description The identity provider: `ORG:ID`, or `ID` for a platform provider. */
             provider: string;
         };
         /** @description A named set of permissions. */
         AccessRoleView: {
-            /** @description What the role is for. */
+            /** @description The purpose of the role. */
             description: string;
-            /** @description What the role allows, each as `resource:verb`. */
+            /** @description The role's permissions, each as `resource:verb`. */
             permissions: string[];
-            /** @description The name by which the role is given. */
+            /** @description The name used to grant the role. */
             role: string | ("platform-admin" | "platform-auditor" | "monitor" | "backup-operator" | "key-officer" | "node-operator" | "org-admin" | "org-operator" | "integrator" | "enrollment-officer" | "org-auditor" | "document-reader" | "org-viewer");
             scope: components["schemas"]["RoleScope"];
         };
-        /** @description Whether a person may do something, and why. */
+        /** @description The result of an access check. */
         AccessVerdict: {
-            /** @description Whether such a request would be let through. */
+            /** @description Whether such a request would be allowed. */
             allowed: boolean;
-            /** @description The person's roles that allow the request. */
+            /** @description The user's roles that allow the request. */
             grants: components["schemas"]["HeldGrantView"][];
             /** @description Why the request would be allowed or denied, in a sentence. */
             reason: string;
             /** @description All roles that have the permission. */
             roles: string[];
         };
-        /** @description A request for a second person's approval of a dangerous act. */
+        /** @description A request for a second person's approval of a dangerous action. */
         ActApprovalBody: {
             act: components["schemas"]["ApprovalAct"];
-            /** @description Why the act is needed; shown to the approver and kept in the audit log. */
+            /** @description Why the action is needed; shown to the approver and recorded in the audit log. */
             reason: string;
         };
-        /** @description The caller behind an audit entry. */
+        /** @description The caller that an audit entry is attributed to. */
         ActorView: {
-            /** @description How the person signed in, or which proof the device showed. */
+            /** @description How the user signed in, or which credential the device presented. */
             method?: string | null;
-            /** @description A person, an API token, `admin`, `loopback`, `anonymous` or `node:<id>`. */
+            /** @description A user, an API token, `admin`, `loopback`, `anonymous` or `node:<id>`. */
             principal: string;
-            /** @description The request's id; empty for nodes. */
+            /** @description The request ID; empty for nodes. */
             request_id: string;
             /** @description The client's address; empty for nodes. */
             source: string;
         };
         /** @description A device that an action would disconnect. */
         AffectedDevice: {
-            /** @description Where the device was last reached. */
+            /** @description The device's last known addresses. */
             addresses: string[];
             /** @description The formation's ID. */
             app_id: string;
@@ -2395,7 +2410,7 @@ export interface components {
             /** @description The node ID in the device's certificate; null without a certificate, or if the caller may not read certificates. */
             node_id?: string | null;
         };
-        /** @description Something that is wrong with a node. */
+        /** @description An alarm that reports a problem with a node. */
         AlarmView: {
             /**
              * @description The alarm's stable code: `disk_stalled`, `no_space`, `quorum_no_space`, `state_differs`,
@@ -2405,24 +2420,24 @@ export interface components {
             /** @description What is wrong and what to do. */
             detail: string;
         };
-        /** @description A header of the response with which a webhook refused an event. */
+        /** @description A header of the response with which a webhook rejected an event. */
         AnswerHeaderView: {
-            /** @description The header's name, in lower case. */
+            /** @description The header's name, in lowercase. */
             name: string;
-            /** @description The header's value; null if it wasn't kept because it may be a secret, such as a cookie. */
+            /** @description The header value; null if it was not stored because it may be a secret, such as a cookie. */
             value?: string | null;
         };
-        /** @description An API token to make. */
+        /** @description A request to create an API token. */
         ApiTokenBody: {
-            /** @description The only formation in which the role applies; omit it for the whole organisation. */
+            /** @description Restricts the role to this formation; omit it for the whole organization. */
             app_id?: string | null;
-            /** @description The token's name in the audit log; unique in the organisation. */
+            /** @description The token's name in the audit log; unique in the organization. */
             name: string;
             /** @description The client networks from which the token is accepted, such as `10.0.0.0/8`. Default: all. */
             networks?: string[] | null;
-            /** @description The organisation in which the role applies; omit it for a platform role. */
+            /** @description The organization in which the role applies; omit it for a platform role. */
             org_id?: string | null;
-            /** @description The role's name, as `GET /access/roles` lists it. */
+            /** @description The role name, as listed by `GET /access/roles`. */
             role: string | ("platform-admin" | "platform-auditor" | "monitor" | "backup-operator" | "key-officer" | "node-operator" | "org-admin" | "org-operator" | "integrator" | "enrollment-officer" | "org-auditor" | "document-reader" | "org-viewer");
             /**
              * Format: int64
@@ -2430,11 +2445,11 @@ export interface components {
              */
             valid_for_ms?: number | null;
         };
-        /** @description How an API token's secret is replaced. */
+        /** @description Options for rotating an API token's secret. */
         ApiTokenRotation: {
             /**
              * Format: int64
-             * @description How long the old secret still works, in ms; 0 ends it at once. Default: one hour.
+             * @description How long the old secret remains valid, in ms; 0 invalidates it immediately. Default: one hour.
              */
             overlap_ms?: number | null;
             /**
@@ -2443,9 +2458,9 @@ export interface components {
              */
             valid_for_ms?: number | null;
         };
-        /** @description An API token: a program's credential, with one role. */
+        /** @description An API token: a credential for a program, with a single role. */
         ApiTokenView: components["schemas"]["GrantView"] & components["schemas"]["StampView"] & {
-            /** @description The token's id, which is no secret. */
+            /** @description The token ID, which is not secret. */
             api_token_id: string;
             /**
              * Format: int64
@@ -2468,12 +2483,12 @@ export interface components {
              */
             previous_valid_until?: number | null;
             /**
-             * @description The secret to send as `Authorization: Bearer`. Present only in the answer to a creation or
-             *     rotation, and not in the answer to a retry.
+             * @description The secret to send as `Authorization: Bearer`. Returned only when the token is created or
+             *     rotated, and omitted from the response to a retry.
              */
             secret?: string | null;
         };
-        /** @description An act that takes two people. */
+        /** @description An action that requires a second person's approval. */
         ApprovalAct: {
             /** @enum {string} */
             kind: "delete_organization";
@@ -2490,7 +2505,7 @@ export interface components {
             /** @enum {string} */
             kind: "lift_rule";
         };
-        /** @description An operator's approval of a waiting device, with the rights to certify. */
+        /** @description An operator's approval of a pending device, with the tier and permissions to grant. */
         ApprovalBody: {
             /**
              * Format: int64
@@ -2498,66 +2513,66 @@ export interface components {
              */
             certificate_validity_ms?: number | null;
             /**
-             * @description The node id that the operator saw in the request. If the request has another node id by now,
-             *     the approval is refused with 412.
+             * @description The node ID that the operator saw in the request. If the request's node ID has since changed,
+             *     the approval fails with 412.
              */
             node_id: string;
             /**
              * Format: int32
-             * @description The permissions to certify: 1 relay, 2 emergency, 4 enrol others, 8 administer, added up.
+             * @description The permissions to grant, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8 (administer).
              */
             permissions?: number;
             tier?: components["schemas"]["TierName"] | null;
         };
-        /** @description The body of the route `approve` or `deny`, under that name. */
+        /** @description The request body of the `approve` or `deny` endpoint, keyed by the endpoint name. */
         ApprovalOrDenial: {
             approve: components["schemas"]["ApprovalBody"];
         } | {
             deny: components["schemas"]["DenialBody"];
         };
-        /** @description A request for consent. Once approved, the requester may do the act one time. */
+        /** @description An approval request. Once it is approved, the requester can perform the action once. */
         ApprovalView: {
             act: components["schemas"]["ApprovalAct"];
-            /** @description The id by which the request is approved or denied. */
+            /** @description The ID used to approve or deny the request. */
             approval_id: string;
-            /** @description The principal that consented; null while the request waits. */
+            /** @description The principal that approved the request; null while it is pending. */
             approved_by?: string | null;
-            /** @description The act in words. */
+            /** @description A human-readable description of the action. */
             description: string;
             /**
              * Format: int64
-             * @description Unix time in ms at which the request ends unused.
+             * @description Unix time in ms at which the request expires if unused.
              */
             expires_at: number;
-            /** @description Why the act is needed, in the requester's words. */
+            /** @description The requester's reason for the action. */
             reason: string;
             /**
              * Format: int64
              * @description Unix time of the request, in ms.
              */
             requested_at: number;
-            /** @description The principal that may do the act. */
+            /** @description The principal that made the request and can perform the action. */
             requested_by: string;
         };
-        /** @description A cluster member that was asked for its vitals or backups. */
+        /** @description A cluster member that was queried for its vitals or backups. */
         AskedMember: {
-            /** @description What the operator calls the member. */
+            /** @description The member's configured name. */
             name: string;
-            /** @description The member's node id: 16 hexadecimal digits. */
+            /** @description The member's node ID: 16 hexadecimal digits. */
             node_id: string;
-            /** @description Why the member didn't answer; null where it did. */
+            /** @description Why the member did not respond; null if it responded. */
             problem?: string | null;
         };
         /** @description One attempt to deliver one or more events. */
         AttemptView: {
-            /** @description The answer or the failure in words, without credentials. */
+            /** @description A description of the response or the error, without credentials. */
             answer: string;
             /**
              * Format: int64
              * @description The total size of the sent events, in bytes.
              */
             bytes: number;
-            /** @description Whether the destination took the events. */
+            /** @description Whether the destination accepted the events. */
             delivered: boolean;
             /**
              * Format: int64
@@ -2566,38 +2581,38 @@ export interface components {
             duration_ms: number;
             /**
              * Format: int64
-             * @description Unix time in ms at which the attempt ended.
+             * @description Unix time in ms at which the attempt finished.
              */
             ended_at: number;
             /**
              * Format: int64
-             * @description How many events were sent.
+             * @description The number of events sent.
              */
             events: number;
             /** @description A summary of the request to the destination, without credentials. */
             request: string;
             /**
              * Format: int64
-             * @description Sequence of the first event; 0 for a test.
+             * @description The sequence number of the first event; 0 for a test.
              */
             sequence: number;
             /**
              * Format: int32
-             * @description The HTTP status of the destination's answer; null without an HTTP answer.
+             * @description The HTTP status of the destination's response; null if there was no HTTP response.
              */
             status?: number | null;
         };
-        /** @description An action that this build knows. */
+        /** @description An audit action supported by this build. */
         AuditActionView: {
             /** @description The action's name, as in an audit entry's `action`. */
             action: string | ("initialize_cluster" | "claim_epoch" | "create_organization" | "update_organization" | "delete_organization" | "create_formation" | "update_formation" | "delete_formation" | "create_sink" | "update_sink" | "delete_sink" | "update_settings" | "refused" | "raise_version" | "issue_certificate" | "renew_certificate" | "revoke_certificate" | "eject_node" | "create_token" | "revoke_token" | "restore_cluster" | "delete_token" | "request_enrollment" | "deny_enrollment" | "add_member" | "promote_member" | "remove_member" | "update_member" | "finish_membership" | "transfer_leadership" | "report_keys" | "begin_rewrap" | "finish_rewrap" | "export_credentials" | "release_cluster" | "redrive_letters" | "discard_letters" | "seek_sink" | "halt_sink" | "create_provider" | "update_provider" | "delete_provider" | "grant_role" | "withdraw_role" | "create_api_token" | "rotate_api_token" | "delete_api_token" | "sign_in" | "sign_out" | "set_two_person_rule" | "request_approval" | "approve" | "delete_approval" | "create_rule" | "replace_rule" | "delete_rule" | "read_document" | "read_journal" | "read_letter" | "test_sink" | "export_audit" | "checkpoint" | "change_forwarding" | "change_job" | "reopen_enrollment");
             /**
              * Format: int32
-             * @description The number that stands for the action when an entry's hash is computed.
+             * @description The number that represents the action when an entry's hash is computed.
              */
             number: number;
         };
-        /** @description How many entries a search matches. */
+        /** @description The number of entries that match a search. */
         AuditCountView: {
             /**
              * Format: int64
@@ -2610,16 +2625,16 @@ export interface components {
              * @description The number of matches; a lower bound unless `exact`.
              */
             count: number;
-            /** @description Whether all entries were considered. */
+            /** @description Whether all entries were scanned. */
             exact: boolean;
         };
-        /** @description One fact in an entry, such as a reason or a field that changed. */
+        /** @description One detail of an entry, such as a reason or a changed field. */
         AuditDetailView: {
             /** @description The value before the request, if the request changed the field. */
             before?: string | null;
-            /** @description The name of the fact or field. */
+            /** @description The name of the detail or field. */
             name: string;
-            /** @description The value after the request; empty where there is none. */
+            /** @description The value after the request; empty if there is none. */
             value: string;
         };
         /** @description An entry of an audit chain. `hash` = SHA-256(previous hash ‖ CBOR of the entry's content). */
@@ -2628,23 +2643,23 @@ export interface components {
             action: string | ("initialize_cluster" | "claim_epoch" | "create_organization" | "update_organization" | "delete_organization" | "create_formation" | "update_formation" | "delete_formation" | "create_sink" | "update_sink" | "delete_sink" | "update_settings" | "refused" | "raise_version" | "issue_certificate" | "renew_certificate" | "revoke_certificate" | "eject_node" | "create_token" | "revoke_token" | "restore_cluster" | "delete_token" | "request_enrollment" | "deny_enrollment" | "add_member" | "promote_member" | "remove_member" | "update_member" | "finish_membership" | "transfer_leadership" | "report_keys" | "begin_rewrap" | "finish_rewrap" | "export_credentials" | "release_cluster" | "redrive_letters" | "discard_letters" | "seek_sink" | "halt_sink" | "create_provider" | "update_provider" | "delete_provider" | "grant_role" | "withdraw_role" | "create_api_token" | "rotate_api_token" | "delete_api_token" | "sign_in" | "sign_out" | "set_two_person_rule" | "request_approval" | "approve" | "delete_approval" | "create_rule" | "replace_rule" | "delete_rule" | "read_document" | "read_journal" | "read_letter" | "test_sink" | "export_audit" | "checkpoint" | "change_forwarding" | "change_job" | "reopen_enrollment");
             /**
              * Format: int32
-             * @description The number that stands for the action when an entry's hash is computed.
+             * @description The numeric code of the action, which is used to compute the entry's hash.
              */
             action_number: number;
             /** @description The caller that the entry is attributed to. */
             actor: components["schemas"]["ActorView"];
-            /** @description `index` as 16 hexadecimal digits, by which other answers refer to this entry. */
+            /** @description `index` as 16 hexadecimal digits. Other responses use it to refer to this entry. */
             audit_id: string;
-            /** @description The audit chain's name: the organisation's id, or `cluster`. */
+            /** @description The audit chain's name: the organization ID, or `cluster`. */
             chain: string;
             /**
              * Format: int32
-             * @description How many refusals or reads this entry counts; 1 for everything else.
+             * @description The number of rejections or reads aggregated in this entry; 1 for all other entries.
              */
             count: number;
-            /** @description Further facts, such as changed fields and the caller's reason; absent if none were recorded. */
+            /** @description Additional details, such as changed fields and the caller's reason; absent if none were recorded. */
             details?: components["schemas"]["AuditDetailView"][] | null;
-            /** @description Hash of this entry, hexadecimal. */
+            /** @description Hash of this entry in hexadecimal. */
             hash: string;
             /**
              * Format: int64
@@ -2653,17 +2668,17 @@ export interface components {
             index: number;
             /**
              * Format: int64
-             * @description Position in the chain, from 1, without gaps.
+             * @description Position in the chain, starting at 1, without gaps.
              */
             number: number;
-            /** @description Hash of the entry before, hexadecimal; zeros for the first. */
+            /** @description Hash of the previous entry in hexadecimal; all zeros for the first entry. */
             previous: string;
-            /** @description `done`, or the code of the refusal. */
+            /** @description `done`, or the error code if the request was rejected. */
             result: string;
             /**
              * @description The resource acted on, such as `formation/acme/alpha` or `certificate/acme/alpha/drone-7`.
-             *     With the action `refused`: the request, and for devices the formation.
-             *     `GET /cluster/snapshot` with the result `done` is a download of the whole state.
+             *     For the action `refused`, the request and, for devices, the formation.
+             *     `GET /cluster/snapshot` with the result `done` is a download of the full state.
              */
             target: string;
             /**
@@ -2672,14 +2687,14 @@ export interface components {
              */
             timestamp_ms: number;
         };
-        /** @description An attempt to save that failed. */
+        /** @description A failed attempt to save a snapshot. */
         BackupFailure: {
             /**
              * Format: int64
              * @description Unix time in ms at which the attempt failed.
              */
             at: number;
-            /** @description What is wrong and what to do. */
+            /** @description The cause of the failure and how to fix it. */
             reason: string;
         };
         /** @description A saved snapshot. */
@@ -2698,7 +2713,7 @@ export interface components {
             name: string;
             /**
              * Format: int64
-             * @description Unix time in ms at which the file was saved, to a whole second.
+             * @description Unix time in ms at which the file was saved, with one-second precision.
              */
             saved_at: number;
         };
@@ -2709,51 +2724,51 @@ export interface components {
             failure?: components["schemas"]["BackupFailure"] | null;
             /**
              * Format: int64
-             * @description The time between two scheduled snapshots, in ms.
+             * @description The interval between scheduled snapshots, in ms.
              */
             interval_ms: number;
             /**
              * Format: int64
-             * @description How many snapshots the node keeps.
+             * @description The number of snapshots that the node retains.
              */
             keep: number;
             /**
              * Format: int64
-             * @description Unix time in ms at which the next snapshot is due; null while one is written.
+             * @description Unix time in ms at which the next snapshot is due; null while one is being written.
              */
             next_at?: number | null;
-            /** @description Whether a snapshot is ordered or being written. */
+            /** @description Whether a snapshot has been requested or is being written. */
             saving: boolean;
             /** @description The node's snapshots, newest first; at most 100. */
             snapshots: components["schemas"]["BackupFile"][];
         };
-        /** @description A role to give to a person or a group. */
+        /** @description A request to grant a role to a user or a group. */
         BindingBody: {
-            /** @description The only formation in which the role applies; omit it for the whole organisation. */
+            /** @description Restricts the role to this formation; omit it for the whole organization. */
             app_id?: string | null;
-            /** @description Stores nothing, and only shows the permissions that the subject would get. */
+            /** @description Returns the permissions that the subject would get, without creating the binding. */
             dry_run?: boolean | null;
-            /** @description The organisation in which the role applies; omit it for a platform role. */
+            /** @description The organization in which the role applies; omit it for a platform role. */
             org_id?: string | null;
-            /** @description The role's name, as `GET /access/roles` lists it. */
+            /** @description The role name, as listed by `GET /access/roles`. */
             role: string | ("platform-admin" | "platform-auditor" | "monitor" | "backup-operator" | "key-officer" | "node-operator" | "org-admin" | "org-operator" | "integrator" | "enrollment-officer" | "org-auditor" | "document-reader" | "org-viewer");
             subject: components["schemas"]["BindingSubject"];
         };
-        /** @description A person or a group, as one identity provider names them. */
+        /** @description A user or a group at an identity provider. */
         BindingSubject: {
             kind: components["schemas"]["SubjectKind"];
-            /** @description The name of the person or group at that provider. */
+            /** @description The name of the user or group at that provider. */
             name: string;
-            /** @description The identity provider: `ORG:ID`, or `ID` for one of the platform. */
+            /** @description The identity provider: `ORG:ID`, or `ID` for a platform provider. */
             provider: string;
         };
-        /** @description A role that a person or a group has. */
+        /** @description A role binding: a role granted to a user or a group. */
         BindingView: components["schemas"]["GrantView"] & components["schemas"]["StampView"] & {
-            /** @description The id by which the role is withdrawn. */
+            /** @description The ID used to revoke the role. */
             binding_id: string;
             subject: components["schemas"]["BindingSubject"];
         };
-        /** @description A key to certify. */
+        /** @description A request to issue a certificate for a key. */
         CertificateBody: {
             /**
              * Format: int64
@@ -2763,21 +2778,21 @@ export interface components {
             certificate_validity_ms?: number | null;
             /** @description Certifies the key that peat-node derives from `node_id` and the formation's shared key. */
             derive_key?: boolean;
-            /** @description The mesh node's id: 1 to 255 bytes. */
+            /** @description The device's node ID: 1 to 255 bytes. */
             node_id: string;
             /**
              * Format: int32
-             * @description The mesh node's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enrol others) and 8
+             * @description The device's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
              *     (administer).
              */
             permissions?: number;
-            /** @description The mesh node's public Ed25519 key: 64 hexadecimal digits. Required unless `derive_key` is set. */
+            /** @description The device's Ed25519 public key: 64 hexadecimal digits. Required unless `derive_key` is set. */
             public_key?: string | null;
             /** @description The tier that the certificate grants. */
             tier: components["schemas"]["TierName"];
         };
         /**
-         * @description The field of a certificate that names its holder.
+         * @description The certificate field that identifies its holder.
          * @enum {string}
          */
         CertificateNameFrom: "email" | "upn" | "common_name" | "edipi" | "dns" | "uri" | "subject";
@@ -2786,40 +2801,40 @@ export interface components {
          * @enum {string}
          */
         CertificateRevocation: "required" | "best_effort" | "off";
-        /** @description The settings of a provider of client certificates. */
+        /** @description The settings of a client certificate provider. */
         CertificateSettings: {
-            /** @description The certificates of the trusted authorities, as PEM. */
+            /** @description The trusted CA certificates, as PEM. */
             authorities_pem: string;
-            /** @description Addresses of revocation lists, tried before the addresses that a certificate names. */
+            /** @description CRL URLs, which are tried before the distribution points in a certificate. */
             crl_urls?: string[];
-            /** @description Revocation lists as PEM, for sites that reach no server. */
+            /** @description CRLs as PEM, for sites that can't reach any server. */
             crls_pem?: string;
-            /** @description Intermediate authorities that clients don't send themselves, as PEM. */
+            /** @description Intermediate CA certificates that clients don't send themselves, as PEM. */
             intermediates_pem?: string;
-            /** @description The certificate's field from which the holder's name is taken. */
+            /** @description The certificate field that provides the holder's name. */
             name_from?: components["schemas"]["CertificateNameFrom"];
             /**
-             * @description Maps values of the field `name_from`, in any letter case, to people's names. An unlisted
-             *     value is used as the name.
+             * @description Maps values of the `name_from` field (case-insensitive) to user names. An unlisted value is used
+             *     as the name.
              */
             names?: {
                 [key: string]: string;
             };
-            /** @description An OCSP responder that overrides the responder named in a holder's certificate. */
+            /** @description An OCSP responder that overrides the one specified in the leaf certificate. */
             ocsp_url?: string | null;
             /**
              * Format: int64
-             * @description How long past its `nextUpdate` an OCSP answer or a list still counts while no newer one can be had, ms.
+             * @description How long past its `nextUpdate` an OCSP response or a CRL is accepted if no newer one is available, in ms.
              */
             offline_grace_ms?: number;
-            /** @description Certificate policies as dotted numbers. If any are given, a certificate and its intermediates must share one of them. */
+            /** @description Certificate policy OIDs. If any are set, a certificate and its intermediates must share one of them. */
             policies?: string[];
-            /** @description Extended key usages as dotted numbers. A certificate needs all of them, besides client authentication. */
+            /** @description Extended key usage OIDs. A certificate needs all of them, in addition to client authentication. */
             purposes?: string[];
-            /** @description Whether revocation is checked, and what happens when no OCSP responder or list answers. */
+            /** @description Whether revocation is checked, and what happens if no OCSP responder or CRL is available. */
             revocation?: components["schemas"]["CertificateRevocation"];
         };
-        /** @description The newest certificate of a mesh node. */
+        /** @description A device's latest certificate. */
         CertificateView: components["schemas"]["Rights"] & {
             /** @description The certificate in the mesh's wire format, in hexadecimal. */
             certificate: string;
@@ -2833,32 +2848,35 @@ export interface components {
             fingerprint: string;
             /**
              * Format: int32
-             * @description 1 for the first certificate of the key, one more with each renewal.
+             * @description 1 for the key's first certificate, incremented by each renewal.
              */
             generation: number;
-            /** @description Why the key was certified first: `open`, `token/<id>`, `request`, `operator`, `provider/<id>`, or `delegate/<key>`. */
+            /**
+             * @description How the key was first admitted: `open`, `token/<id>`, `request`, `operator`, `provider/<id>`, or
+             *     `delegate/<key>`.
+             */
             grounds: string;
             /**
              * Format: int64
              * @description Unix time in ms at which the certificate was issued.
              */
             issued_at: number;
-            /** @description The principal that asked for this certificate. */
+            /** @description The principal that requested this certificate. */
             issued_by: string;
-            /** @description The signer's key: the mesh's authority, or a mesh node that may enrol others. */
+            /** @description The signer's key: the mesh's authority, or a device with permission to enroll others. */
             issuer: string;
-            /** @description The mesh node's id; unique in the formation. */
+            /** @description The device's node ID; unique in the formation. */
             node_id: string;
             /**
              * @deprecated
-             * @description Equal to `node_id`. Prefer `node_id`, because `peer_id` is an endpoint id elsewhere.
+             * @description Equal to `node_id`. Prefer `node_id`, because `peer_id` is an endpoint ID elsewhere.
              */
             peer_id: string;
-            /** @description The mesh node's Ed25519 public key: 64 hexadecimal digits. */
+            /** @description The device's Ed25519 public key: 64 hexadecimal digits. */
             public_key: string;
             /**
              * Format: int64
-             * @description Unix time in ms from which the certificate can be renewed. Present only in the answer to a
+             * @description Unix time in ms from which the certificate can be renewed. Present only in the response to a
              *     renewal.
              */
             renew_after?: number | null;
@@ -2883,7 +2901,7 @@ export interface components {
             vouched_for?: components["schemas"]["VoucherView"] | null;
         };
         /**
-         * @description How a chain is broken.
+         * @description The reason that a chain failed verification.
          * @enum {string}
          */
         ChainFault: "missing" | "unlinked" | "altered" | "wrong_head";
@@ -2891,15 +2909,15 @@ export interface components {
         ChainStatusView: {
             /** @description The actions that can be searched for. */
             actions: components["schemas"]["AuditActionView"][];
-            /** @description The audit chain's name: the organisation's id, or `cluster`. */
+            /** @description The audit chain's name: the organization's ID, or `cluster`. */
             chain: string;
             /**
              * Format: int64
-             * @description The lowest entry number that the caller may read. Earlier entries belong to a deleted
-             *     organisation with the same id.
+             * @description The lowest entry number that the caller can read. Earlier entries belong to a deleted
+             *     organization with the same ID.
              */
             first: number;
-            /** @description Hash of the newest entry, hexadecimal. */
+            /** @description Hash of the newest entry, in hexadecimal. */
             head: string;
             /**
              * Format: int64
@@ -2907,7 +2925,7 @@ export interface components {
              */
             last: number;
             /**
-             * @description The Ed25519 public key that verifies the newest checkpoint, hexadecimal; null without a
+             * @description The Ed25519 public key that verifies the newest checkpoint, in hexadecimal; null without a
              *     checkpoint.
              */
             public_key?: string | null;
@@ -2924,7 +2942,7 @@ export interface components {
         };
         /** @description Where a change came from. */
         ChangeOrigin: {
-            /** @description The Automerge actor, hexadecimal. Mesh nodes choose a random one. */
+            /** @description The Automerge actor, hexadecimal. Devices choose it at random. */
             actor_id: string;
             /** @description The Automerge change hash, hexadecimal. */
             hash: string;
@@ -2935,97 +2953,97 @@ export interface components {
              */
             observed_at?: number | null;
             /**
-             * @description The mesh node that sent the change to the gateway, as its writer or as a relay: the node id of its certificate, or
-             *     else its key. Null for a change from before cluster version 7.
+             * @description The device that sent the change to the gateway, as its author or as a relay. This is the node ID in its
+             *     certificate, or its key if it has none. Null for a change from before cluster version 7.
              */
             received_from?: string | null;
         };
-        /** @description A path whose answer may have changed. */
+        /** @description An API path whose response may have changed. */
         ChangedPath: {
-            /** @description True if the paths below `path` may have changed too; otherwise absent. */
+            /** @description True if the paths under `path` may also have changed; otherwise absent. */
             below?: boolean;
             /** @description The principal that wrote `revision`. */
             by?: string | null;
             /** @description True if the object at `path` was deleted; otherwise absent. */
             deleted?: boolean;
-            /** @description The fields that differ; left out for a new object. */
+            /** @description The fields that changed; absent for a new object. */
             fields?: string[];
-            /** @description A path of this API, without a query. */
+            /** @description An API path, without a query string. */
             path: string;
             /**
              * Format: int64
-             * @description The new revision of an organisation, formation or sink.
+             * @description The new revision of an organization, formation or sink.
              */
             revision?: number | null;
         };
-        /** @description Selects the dead letters that match every field that is given. */
+        /** @description Selects the dead letters that match all specified fields. */
         Choice: {
             /**
-             * @description Selects all letters; needed where nothing else is given.
+             * @description Selects all dead letters; required if no other field is set.
              * @default false
              */
             all?: boolean;
             /**
-             * @description Only letters whose last answer from the sink contains this text, in any letter case.
+             * @description Only dead letters whose last response from the sink contains this text (case-insensitive).
              * @default null
              */
             answer?: string | null;
             /**
-             * @description Only letters of this formation.
+             * @description Only dead letters of this formation.
              * @default null
              */
             app_id?: string | null;
             /**
-             * @description Only letters of the document with this key.
+             * @description Only dead letters of the document with this key.
              * @default null
              */
             document_id?: string | null;
             /**
              * Format: int64
-             * @description Only letters that left the queue at this Unix time in ms or later.
+             * @description Only events that were dead-lettered at or after this Unix time in ms.
              * @default null
              */
             from?: number | null;
             /**
-             * @description Only letters with these sequences.
+             * @description Only dead letters with these sequence numbers.
              * @default []
              */
             sequences?: number[];
             /**
              * Format: int64
-             * @description Only letters that left the queue before this Unix time in ms.
+             * @description Only events that were dead-lettered before this Unix time in ms.
              * @default null
              */
             until?: number | null;
         };
         /** @description The cluster as this node sees it. */
         ClusterView: {
-            /** @description The cluster's id: 32 hexadecimal digits; null until this node belongs to a cluster. */
+            /** @description The cluster's ID: 32 hexadecimal digits; null until this node belongs to a cluster. */
             cluster_id?: string | null;
-            /** @description Whether a change of members is under way: two sets of voters must agree. */
+            /** @description Whether a membership change is in progress (joint consensus), so that two sets of voters must agree. */
             joint: boolean;
-            /** @description Id of the node that leads; null where none is known. */
+            /** @description The leader's node ID; null if no leader is known. */
             leader?: string | null;
             /**
              * Format: int64
-             * @description The membership's revision as this node knows it, also sent as `ETag`. A membership change
-             *     may name the revision in `If-Match`.
+             * @description The membership revision known to this node, also sent as `ETag`. A membership change can
+             *     specify it in `If-Match`.
              */
             membership: number;
-            /** @description Every member, including learners and nodes that don't answer. */
+            /** @description All members, including learners and unreachable nodes. */
             nodes: components["schemas"]["NodeView"][];
-            /** @description Nodes that were removed and never come back under their ids. */
+            /** @description Nodes that were removed. They can never rejoin with the same IDs. */
             removed: components["schemas"]["RemovedView"][];
             restored?: components["schemas"]["RestoredView"] | null;
             upgrade?: components["schemas"]["UpgradeView"] | null;
             /**
              * Format: int32
-             * @description The cluster version, which decides the commands and features in use. Finishing an upgrade
+             * @description The cluster version, which determines the commands and features in use. Finishing an upgrade
              *     raises the version.
              */
             version: number;
         };
-        /** @description How many documents of one collection match. */
+        /** @description Counts of matching documents in one collection. */
         CollectionCount: components["schemas"]["DocumentCount"] & {
             /** @description The part of the keys before the first `:`. */
             collection: string;
@@ -3035,15 +3053,15 @@ export interface components {
          * @enum {string}
          */
         CompletenessStatus: "complete" | "catching_up" | "unknown" | "incomplete";
-        /** @description How many dead letters a redrive or a discard selected. */
+        /** @description The number of dead letters selected by a redrive or a discard. */
         CountView: {
             /**
              * Format: int64
-             * @description The number of letters that the selection matched.
+             * @description The number of dead letters that matched.
              */
             letters: number;
         };
-        /** @description Which credentials a sink has. Their values are never shown. */
+        /** @description The names of the credentials that are set for a sink. Their values are never returned. */
         CredentialNames: {
             /** @description The fields of `credentials` that are set. */
             fields: string[];
@@ -3057,30 +3075,30 @@ export interface components {
         /**
          * @description A sink's credentials for its destination, which the API never returns. Webhook:
          *     `signing_secret`, `bearer_token`, `headers`. NATS: `user` and `password`, or `token`, or
-         *     `creds`. Kafka, Redis, Postgres: `user`, `password`. All of these, over TLS: `ca`,
+         *     `creds`. Kafka, Redis, Postgres: `user`, `password`. For TLS with any of these: `ca`,
          *     `client_certificate`, `client_key`.
          */
         Credentials: {
-            /** @description A token that a webhook's requests carry as `Authorization: Bearer`. */
+            /** @description A token sent as `Authorization: Bearer` in webhook requests. */
             bearer_token?: string | null;
             /**
-             * @description The only authorities that may have signed the server's certificate, PEM; by default the
-             *     authorities that the node's machine trusts.
+             * @description The CA bundle, as PEM, for verifying the server certificate. If set, no other CAs are trusted.
+             *     Default: the system trust store of the node.
              */
             ca?: string | null;
-            /** @description The certificate that the gateway shows to the server, with its chain, PEM. */
+            /** @description The client certificate that the gateway presents to the server, with its chain, as PEM. */
             client_certificate?: string | null;
             /** @description The private key of `client_certificate`, as PEM. */
             client_key?: string | null;
-            /** @description Text of a NATS `.creds` file. */
+            /** @description The contents of a NATS `.creds` file. */
             creds?: string | null;
-            /** @description Extra HTTP headers for each request of a webhook; at most 16. */
+            /** @description Additional HTTP headers for each webhook request; at most 16. */
             headers?: {
                 [key: string]: string;
             };
             /** @description The user's password. */
             password?: string | null;
-            /** @description A second secret that signs too, while receivers move from it to `signing_secret`. */
+            /** @description A second secret that also signs requests while receivers migrate from it to `signing_secret`. */
             previous_signing_secret?: string | null;
             /**
              * @description The secret that signs a webhook's requests: `whsec_` and 24 to 64 bytes in base64. If
@@ -3092,36 +3110,36 @@ export interface components {
             /** @description The user name for NATS, Kafka, Redis or Postgres. */
             user?: string | null;
         };
-        /** @description The secret credentials with which a node joins a formation's mesh. */
+        /** @description The secret credentials that a device uses to join a formation's mesh. */
         CredentialsView: {
-            /** @description Mesh credentials in base64, in the form that mesh nodes read. */
+            /** @description The mesh credentials in base64, in the format that devices read. */
             credentials: string;
             /** @description The app ID with which devices authenticate: `PEAT_NODE_APP_ID`. */
             device_app_id: string;
-            /** @description The gateway's endpoint id in the mesh, for devices that enrol there: 64 hexadecimal digits. Not secret. */
+            /** @description The gateway's endpoint ID, for devices that enroll over the mesh: 64 hexadecimal digits. Not secret. */
             gateway_id: string;
-            /** @description Where devices reach the gateway, as `host:port`; empty if the gateway doesn't know. */
+            /** @description The addresses at which devices reach the gateway, as `host:port`; empty if unknown. */
             mesh_addresses: string[];
-            /** @description The id of the mesh that these credentials admit to. */
+            /** @description The ID of the mesh that these credentials grant access to. */
             mesh_id: string;
             /** @description The formation's secret in base64: `PEAT_NODE_SHARED_KEY`. */
             shared_key: string;
         };
-        /** @description A sink's position in its organisation's journal. */
+        /** @description A sink's position in its organization's journal. */
         CursorView: {
             /**
              * Format: int64
              * @description Every event up to and including this sequence is acknowledged.
              */
             acknowledged: number;
-            /** @description Ranges of sequences above `acknowledged` that are acknowledged too; both ends included. */
+            /** @description Inclusive ranges of sequence numbers above `acknowledged` that are also acknowledged. */
             ahead: [
                 number,
                 number
             ][];
             /**
              * Format: int64
-             * @description The number of dead letters: events that the sink refused, and events that wait behind them.
+             * @description The number of dead letters: events that the sink rejected, and events that are blocked by them.
              */
             dead_letters: number;
             /**
@@ -3131,7 +3149,7 @@ export interface components {
             epoch: number;
             /**
              * Format: int64
-             * @description Sequence of the newest event in the journal.
+             * @description The sequence number of the newest event in the journal.
              */
             head: number;
             /**
@@ -3140,8 +3158,8 @@ export interface components {
              */
             lag: number;
             /**
-             * @description The first and last sequence of the events that the journal dropped during the sink's last
-             *     stop; null if there were none. The sink got the current documents instead.
+             * @description The first and last sequence numbers of the events that the journal dropped while the sink was last
+             *     stopped; null if there were none. The sink received the current documents instead.
              */
             missed?: [
                 number,
@@ -3153,32 +3171,32 @@ export interface components {
              */
             updated_at: number;
         };
-        /** @description Whether the device is enrolled or has to ask again. */
+        /** @description Whether the device is enrolled or must retry. */
         Decision: {
-            /** @description The device is enrolled, with these rights. */
+            /** @description The device is enrolled, with this tier and these permissions. */
             Approved: components["schemas"]["Rights"];
         } | "Pending" | "SlowDown";
         /** @description The outcome of one approval or denial in a batch. */
         DecisionResult: {
-            /** @description The formation's id. */
+            /** @description The formation's ID. */
             app_id: string;
-            /** @description The problem's code; null where the decision was carried out. */
+            /** @description The error code; null if the decision was applied. */
             code?: string | null;
-            /** @description Why the decision failed, in words; null if it was carried out. */
+            /** @description Why the decision failed; null if it was applied. */
             detail?: string | null;
-            /** @description The organisation's id. */
+            /** @description The organization's ID. */
             org_id: string;
-            /** @description The device's public key in hexadecimal, which identifies its enrolment request. */
+            /** @description The device's public key in hexadecimal, which identifies its enrollment request. */
             public_key: string;
             /**
              * Format: int32
-             * @description The HTTP status that the decision alone would have got.
+             * @description The HTTP status that the decision would have returned as a separate request.
              */
             status: number;
         };
-        /** @description Decisions on several devices. */
+        /** @description A batch of enrollment decisions. */
         DecisionsBody: {
-            /** @description The approvals and denials to carry out; at most 100. */
+            /** @description The approvals and denials to apply; at most 100. */
             decisions: components["schemas"]["DeviceDecision"][];
         };
         /** @description What a deletion would remove. */
@@ -3212,7 +3230,7 @@ export interface components {
             sinks: number;
             /**
              * Format: int64
-             * @description The number of enrolment tokens that would be deleted.
+             * @description The number of enrollment tokens that would be deleted.
              */
             tokens: number;
             /**
@@ -3222,16 +3240,16 @@ export interface components {
             undelivered_events: number;
             /**
              * Format: int64
-             * @description The number of devices that wait for approval.
+             * @description The number of devices that are pending approval.
              */
             waiting_devices: number;
         };
-        /** @description Why a device is denied. */
+        /** @description An operator's denial of a pending device. */
         DenialBody: {
-            /** @description The reason for the denial, which the device gets to see. */
+            /** @description The reason for the denial, which is returned to the device. */
             reason?: string;
         };
-        /** @description The last admission of a device. Renewals don't change it. */
+        /** @description A device's most recent admission. Renewals don't change it. */
         DeviceAdmission: {
             /**
              * Format: int64
@@ -3239,24 +3257,24 @@ export interface components {
              */
             admitted_at: number;
             /**
-             * @description The principal responsible for the admission, who approved or issued the certificate, made
-             *     the token, opened the formation, admitted the delegate, or signed in at the provider. Null
-             *     if that happened before cluster version 7 and left no record.
+             * @description The principal responsible for the admission: whoever approved or issued the certificate, created the
+             *     token, made the formation open, admitted the delegate, or signed in with the identity provider. Null if
+             *     that happened before cluster version 7 and left no record.
              */
             admitted_by?: string | null;
-            /** @description The entry that records the admission. */
+            /** @description The audit entry that records the admission. */
             entry: components["schemas"]["AuditEntryView"];
             /**
              * @description How the device was admitted: `request`, `operator`, `token`, `open`, `delegate` or
              *     `provider`.
              */
             grounds: string;
-            /** @description The device's id in the mesh. */
+            /** @description The device's ID in the mesh. */
             node_id: string;
             /** @description The device's Ed25519 key, hexadecimal. */
             public_key: string;
         };
-        /** @description The codes of a device code flow (RFC 8628): one to show to a person, and one to poll with. */
+        /** @description The codes of a device code flow (RFC 8628): one to display to the user, and one to poll with. */
         DeviceCode: {
             /** @description The secret with which the device polls. */
             device_code: string;
@@ -3270,9 +3288,9 @@ export interface components {
              * @description Seconds to wait between polls.
              */
             interval?: number;
-            /** @description The code that the person types at `verification_uri`. */
+            /** @description The code that the user enters at `verification_uri`. */
             user_code: string;
-            /** @description The provider's page on which the code is typed. */
+            /** @description The provider's page on which the user enters the code. */
             verification_uri: string;
             /**
              * @description `verification_uri` with the user code filled in, for a QR code; absent if the provider
@@ -3282,28 +3300,28 @@ export interface components {
         };
         /** @description A decision on one device. */
         DeviceDecision: {
-            /** @description The formation's id. */
+            /** @description The formation's ID. */
             app_id: string;
-            /** @description Whether the device is approved or denied, and on which terms. */
+            /** @description Whether to approve or deny the device, with the options for that decision. */
             decision: components["schemas"]["ApprovalOrDenial"];
-            /** @description The organisation's id. */
+            /** @description The organization's ID. */
             org_id: string;
-            /** @description The device's public key in hexadecimal, which identifies its enrolment request. */
+            /** @description The device's public key in hexadecimal, which identifies its enrollment request. */
             public_key: string;
         };
-        /** @description Which provider is to make a device code. */
+        /** @description A request for a device code. */
         DeviceEnrollmentForm: {
             /**
-             * @description The id of the provider that issues the code; needed if the organisation has several OpenID
-             *     providers.
+             * @description The ID of the provider that issues the code. Required if the organization has more than one OpenID
+             *     provider.
              */
             idp_id?: string;
         };
-        /** @description A certified device. */
+        /** @description A device with a certificate. */
         DeviceView: components["schemas"]["CertificateView"] & {
-            /** @description The formation's id. */
+            /** @description The formation's ID. */
             app_id: string;
-            /** @description Whether the device is connected to the gateway itself; it may reach the mesh through other nodes. */
+            /** @description Whether the device is connected directly to the gateway. It may also reach the mesh through other nodes. */
             connected: boolean;
             /**
              * Format: int64
@@ -3313,39 +3331,39 @@ export interface components {
             connected_since?: number | null;
             /**
              * Format: int64
-             * @description Unix time in ms at which the device was last connected; null where the gateway remembers no connection.
+             * @description Unix time in ms at which the device was last connected; null if no connection is recorded.
              */
             last_seen?: number | null;
-            /** @description The organisation's id. */
+            /** @description The organization's ID. */
             org_id: string;
         };
-        /** @description Which dead letters to give up. */
+        /** @description A request to discard dead letters. */
         DiscardBody: {
-            /** @description Only counts the selected letters, and changes nothing. */
+            /** @description Counts the selected dead letters without changing anything. */
             dry_run?: boolean;
             /** @description The reason for discarding, for the audit log. */
             reason: string;
-            /** @description Selects the letters that match all given criteria; `{"all": true}` selects every letter. */
+            /** @description Selects the dead letters that match all specified criteria; `{"all": true}` selects all of them. */
             which: components["schemas"]["Choice"];
         };
         /** @description One change of a document. */
         DocumentChange: components["schemas"]["ChangeOrigin"] & {
             /** @description The hashes of the changes that this change directly depends on. */
             deps: string[];
-            /** @description The document's heads after this change and all with lower numbers. */
+            /** @description The document's heads after applying this change and all lower-numbered changes. */
             heads: string[];
             /** @description The writer's commit message; null if there is none. */
             message?: string | null;
-            /** @description Position in the document's history, from 1. */
+            /** @description The change's position in the document's history, starting at 1. */
             number: number;
             /** @description What the writer changed, as in the journal. */
             patches: Record<string, never>[];
         };
-        /** @description Number and size of some documents. */
+        /** @description The number and size of a set of documents. */
         DocumentCount: {
             /**
              * Format: int64
-             * @description The documents' stored size in bytes, history included.
+             * @description The documents' stored size in bytes, including history.
              */
             bytes: number;
             /**
@@ -3360,22 +3378,22 @@ export interface components {
             diverged: number;
             /**
              * Format: int64
-             * @description The number of documents, deleted ones included.
+             * @description The number of documents, including deleted ones.
              */
             documents: number;
         };
-        /** @description How many documents match. */
+        /** @description Counts of matching documents. */
         DocumentCounts: components["schemas"]["DocumentCount"] & {
-            /** @description The first 1000 collections by name. */
+            /** @description Counts for the first 1000 collections, ordered by name. */
             collections: components["schemas"]["CollectionCount"][];
         };
         /** @description One field of a document: a scalar, or a map or list that is empty or has concurrent values. */
         DocumentField: components["schemas"]["FieldValue"] & {
-            /** @description The value that the change replaced; absent where there was none. */
+            /** @description The value that the change replaced; absent if there was none. */
             before?: unknown;
             /** @description Values that were written concurrently and lost the merge to `value`. */
             concurrent: components["schemas"]["FieldValue"][];
-            /** @description Keys of maps and indexes of lists, from the root. */
+            /** @description The path from the document root, as map keys and list indexes. */
             path: unknown[];
         };
         /** @description One version of a diverged document. */
@@ -3393,7 +3411,7 @@ export interface components {
         DocumentView: {
             /**
              * Format: int64
-             * @description The document's stored size in bytes, history included.
+             * @description The document's stored size in bytes, including history.
              */
             bytes: number;
             /**
@@ -3411,14 +3429,14 @@ export interface components {
             doc_id: string;
             /**
              * Format: int64
-             * @description The position of the document's newest event in the document's own order.
+             * @description The per-document sequence number of the document's newest event.
              */
             document_sequence: number;
             /** @description With `fields=true`: each value with its type and origin. */
             fields?: components["schemas"]["DocumentField"][] | null;
-            /** @description Whether the document has more fields than are listed. */
+            /** @description Whether the list of fields was truncated. */
             fields_cut?: boolean | null;
-            /** @description Automerge heads of the content that is shown, hexadecimal. */
+            /** @description The Automerge heads of the returned content, hexadecimal. */
             heads: string[];
             /**
              * Format: int64
@@ -3432,27 +3450,27 @@ export interface components {
             versions?: components["schemas"]["DocumentVersion"][] | null;
         };
         /**
-         * @description A device's enrolment request, with at most one of `token`, `assertion`, `certificate` and
+         * @description A device's enrollment request, with at most one of `token`, `assertion`, `certificate` and
          *     `device_code`.
          */
         EnrollBody: {
-            /** @description A SAML response or assertion from the organisation's identity provider, in base64. */
+            /** @description A SAML response or assertion from the organization's identity provider, in base64. */
             assertion?: string | null;
-            /** @description A client certificate as PEM, followed by its intermediates. It may be shown in the TLS handshake instead. */
+            /** @description A PEM client certificate, followed by its intermediates. It can be presented in the TLS handshake instead. */
             certificate?: string | null;
             /**
-             * @description A signature by the key of `certificate`, in hexadecimal, over the line
+             * @description A hexadecimal signature, made with the private key of `certificate`, over the line
              *     `peat-gateway vouch {org_id}/{app_id} {public_key} {node_id}`.
              */
             certificate_signature?: string | null;
-            /** @description A code from the route `device-code`. The answer is 202 until a person has approved the code. */
+            /** @description A code from the `device-code` endpoint. The response is 202 until a user approves the code. */
             device_code?: string | null;
             /**
-             * @description The id of the identity provider that issued the proof. Needed if several of the
-             *     organisation's providers could have.
+             * @description The ID of the identity provider that issued the credential. Required if more than one of the
+             *     organization's providers could have issued it.
              */
             idp_id?: string | null;
-            /** @description The id that the device wants in the mesh, such as its host name: 1 to 255 bytes. */
+            /** @description The node ID that the device requests in the mesh, such as its hostname: 1 to 255 bytes. */
             node_id: string;
             /** @description The device's Ed25519 public key: 64 hexadecimal digits. */
             public_key: string;
@@ -3464,19 +3482,19 @@ export interface components {
             tier?: components["schemas"]["TierName"] | null;
             /**
              * Format: int64
-             * @description Unix time in ms at which the device signed.
+             * @description Unix time in ms at which the device signed the request.
              */
             timestamp_ms: number;
             /**
-             * @description An enrolment token, or a token of the organisation's provider. An enrolment token or a JWT may be sent as
-             *     `Authorization: Bearer` instead.
+             * @description An enrollment token, or a token issued by the organization's identity provider. An enrollment token
+             *     or a JWT can be sent as `Authorization: Bearer` instead.
              */
             token?: string | null;
         };
-        /** @description The answer to a device's enrolment request. */
+        /** @description The response to a device's enrollment request. */
         EnrolledView: {
             /**
-             * @description The `audit_id` of this decision's entry in the organisation's audit log: 16 hexadecimal
+             * @description The `audit_id` of this decision's entry in the organization's audit log: 16 hexadecimal
              *     digits, all zero while a device code is pending.
              */
             audit_id: string;
@@ -3490,7 +3508,7 @@ export interface components {
              *     pending.
              */
             certificate?: string | null;
-            /** @description Whether the device is enrolled or has to ask again. */
+            /** @description Whether the device is enrolled or must retry. */
             decision: components["schemas"]["Decision"];
             /**
              * Format: int64
@@ -3503,11 +3521,11 @@ export interface components {
              *     request is pending, and if the formation's `shares_secret` is false.
              */
             formation_secret?: string | null;
-            /** @description The id of the mesh that the device was admitted to; null while the request is pending. */
+            /** @description The ID of the mesh that the device was admitted to; null while the request is pending. */
             mesh_id?: string | null;
             /**
              * Format: int64
-             * @description Unix time in ms from which the route `renew`, or a repeated enrolment, renews the
+             * @description Unix time in ms from which the `renew` endpoint, or a repeated enrollment request, renews the
              *     certificate.
              */
             renew_after?: number | null;
@@ -3529,30 +3547,30 @@ export interface components {
              */
             certificate_validity_ms?: number | null;
             mesh_access?: components["schemas"]["Access"] | null;
-            /** @description Whether an enrolled device gets the formation secret, without which the mesh admits nobody. */
+            /** @description Whether an enrolled device receives the formation secret, which is required to join the mesh. */
             shares_secret?: boolean | null;
         };
-        /** @description A device that waits for an operator, or was denied. */
+        /** @description An enrollment request that is pending approval or was denied. */
         EnrollmentRequestView: {
-            /** @description Why the request was denied; null while it waits. */
+            /** @description Why the request was denied; null while it is pending. */
             denied?: string | null;
             /**
              * Format: int64
-             * @description Unix time in ms when the request is forgotten.
+             * @description Unix time in ms at which the request expires.
              */
             forgotten_at: number;
-            /** @description The id that the device wants. */
+            /** @description The node ID that the device requested. */
             node_id: string;
-            /** @description The device's public key in hexadecimal, which identifies its enrolment request. */
+            /** @description The device's public key in hexadecimal, which identifies its enrollment request. */
             public_key: string;
             /**
              * Format: int64
-             * @description Unix time in ms when the device asked.
+             * @description Unix time in ms at which the device made the request.
              */
             requested_at: number;
-            /** @description The address from which the device asked. */
+            /** @description The source address of the request. */
             source: string;
-            /** @description The tier that the device wants. */
+            /** @description The tier that the device requested. */
             tier: components["schemas"]["TierName"];
         };
         /** @description A formation's settings for certificates and mesh access. */
@@ -3562,9 +3580,9 @@ export interface components {
              * @description The lifetime of new certificates in ms; 0 means no expiry.
              */
             certificate_validity_ms: number;
-            /** @description Which mesh nodes the gateway takes changes from. */
+            /** @description The devices from which the gateway accepts changes. */
             mesh_access: components["schemas"]["Access"];
-            /** @description Whether an enrolled device gets the formation secret, without which the mesh admits nobody. */
+            /** @description Whether an enrolled device receives the formation secret, which is required to join the mesh. */
             shares_secret: boolean;
         };
         /**
@@ -3572,13 +3590,13 @@ export interface components {
          * @enum {string}
          */
         EventKindView: "change" | "snapshot" | "tombstone";
-        /** @description An event: one change of one document. */
+        /** @description An event: a single change to a document. */
         EventView: {
             /** @description The change's author: an Automerge actor in hexadecimal. */
             actor_id: string;
-            /** @description The formation in whose mesh the document lives. */
+            /** @description The formation that the document belongs to. */
             app_id: string;
-            /** @description The Automerge change hash, hexadecimal. */
+            /** @description The Automerge change hash, in hexadecimal. */
             change_hash: string;
             /** @description Whether the document is diverged after this event. Absent before cluster version 8. */
             diverged?: boolean | null;
@@ -3586,14 +3604,14 @@ export interface components {
             document_id: string;
             /**
              * Format: int64
-             * @description Position in the document's own order.
+             * @description Position among the document's events.
              */
             document_sequence: number;
-            /** @description The event's id, hexadecimal: the same in every delivery. */
+            /** @description The event ID, in hexadecimal. It is the same in every delivery of the event. */
             event_id: string;
             /** @description What happened to the document. */
             kind: components["schemas"]["EventKindView"];
-            /** @description The organisation whose journal holds the event. */
+            /** @description The organization whose journal holds the event. */
             org_id: string;
             /**
              * @description The event's content. For a `change`: its operations in order, such as
@@ -3602,13 +3620,13 @@ export interface components {
              */
             patches: unknown;
             /**
-             * @description The device that sent the change to the gateway, as its writer or as a relay: the node ID of
-             *     its certificate, or else its key. Absent if unknown, as before cluster version 8.
+             * @description The device that sent the change to the gateway, as its author or as a relay: the node ID in its
+             *     certificate, or otherwise its key. Absent if unknown, such as before cluster version 8.
              */
             received_from?: string | null;
             /**
              * Format: int64
-             * @description Position in the organisation's journal.
+             * @description Position in the organization's journal.
              */
             sequence: number;
             /**
@@ -3619,13 +3637,13 @@ export interface components {
             /** @description The document's versions. Only on the `snapshot` that is written when they change. */
             versions?: components["schemas"]["DocumentVersion"][] | null;
         };
-        /** @description A token request, with the device's proof of its key as in the route `enroll`. */
+        /** @description A token request, with the device's proof of possession as in the `enroll` endpoint. */
         ExchangeForm: {
-            /** @description Refused if given: a mesh certificate can't express delegation. */
+            /** @description Rejected if set, because a mesh certificate can't express delegation. */
             actor_token?: string;
-            /** @description The formation to enrol in; if given, it must be the path's `{org_id}/{app_id}`. */
+            /** @description The formation to enroll in; if given, it must be the path's `{org_id}/{app_id}`. */
             audience?: string;
-            /** @description The code from the route `device-code`. */
+            /** @description The code from the `device-code` endpoint. */
             device_code?: string;
             /**
              * @description The OAuth grant: `urn:ietf:params:oauth:grant-type:token-exchange` or
@@ -3633,11 +3651,11 @@ export interface components {
              */
             grant_type: string;
             /**
-             * @description The id of the identity provider that issued the proof. Needed if several of the
-             *     organisation's providers could have.
+             * @description The ID of the identity provider that issued the credential. Required if more than one of the
+             *     organization's providers could have issued it.
              */
             idp_id?: string;
-            /** @description The id that the device wants in the mesh. */
+            /** @description The node ID that the device requests in the mesh. */
             node_id: string;
             /** @description The device's Ed25519 public key: 64 hexadecimal digits. */
             public_key: string;
@@ -3655,26 +3673,26 @@ export interface components {
              *     `id_token`, `jwt` or `saml2`.
              */
             subject_token_type?: string;
-            /** @description Unix time in ms at which the device signed. */
+            /** @description Unix time in ms at which the device signed the request. */
             timestamp_ms: string;
         };
-        /** @description A mesh certificate as RFC 8693 §2.2.1 issues it, with all that the route `enroll` answers. */
+        /** @description A mesh certificate as an RFC 8693 §2.2.1 token response, with all fields of the `enroll` response. */
         ExchangedView: components["schemas"]["EnrolledView"] & {
-            /** @description The certificate as mesh nodes read it, in hexadecimal. */
+            /** @description The certificate in the mesh's wire format, in hexadecimal. */
             access_token: string;
             /**
              * Format: int64
-             * @description Seconds until the certificate expires; left out where it never does.
+             * @description Seconds until the certificate expires; omitted if it never expires.
              */
             expires_in?: number | null;
             /** @description The type of the issued token: always `urn:peat:params:token-type:mesh-certificate`. */
             issued_token_type: string;
-            /** @description Always `N_A`: a certificate is no bearer token. */
+            /** @description Always `N_A`, because a certificate is not a bearer token. */
             token_type: string;
         };
-        /** @description What is wrong with a field. */
+        /** @description A validation error for one field. */
         FieldProblem: {
-            /** @description What is wrong with the field's value, in words. */
+            /** @description Why the field's value is invalid. */
             detail: string;
             /** @description JSON pointer of the field. */
             pointer: string;
@@ -3690,22 +3708,22 @@ export interface components {
             /** @description The value as JSON, in the same form as in the document's `content`. */
             value: unknown;
         };
-        /** @description NDJSON files on the leader. */
+        /** @description Writes events to NDJSON files on the leader. */
         FileSink: {
-            /** @description Name of the directory: 1 to 128 letters, digits, `_` and `-`. */
+            /** @description Directory name: 1 to 128 letters, digits, `_` and `-`. */
             name: string;
             /**
              * Format: int64
-             * @description A file that would grow beyond this is followed by a new one: 4 KiB to 1 TiB; 256 MiB by default.
+             * @description Rotates the file before it exceeds this size in bytes (4 KiB to 1 TiB). Defaults to 256 MiB.
              */
             rotate_bytes?: number | null;
             /**
              * Format: int64
-             * @description A file that is this old gets no further events: a second to a year; no limit by default.
+             * @description Rotates the file once it reaches this age in milliseconds (1 second to 1 year). No limit by default.
              */
             rotate_ms?: number | null;
         };
-        /** @description Which events a sink gets; empty lists match everything. */
+        /** @description Selects the events that a sink receives. An empty list matches everything. */
         Filter: {
             /**
              * @description Only events of these formations.
@@ -3729,19 +3747,19 @@ export interface components {
              */
             kinds?: components["schemas"]["EventKindView"][];
         };
-        /** @description An organisation's journal head, and the progress of its sinks. */
+        /** @description An organization's journal head and the progress of its sinks. */
         Flow: {
             /**
              * Format: int64
-             * @description Sequence of the journal's newest event.
+             * @description The sequence number of the newest event in the journal.
              */
             head: number;
-            /** @description The sinks by id. */
+            /** @description The sinks, keyed by ID. */
             sinks: {
                 [key: string]: components["schemas"]["SinkFlow"];
             };
         };
-        /** @description An organisation's flow at one moment. */
+        /** @description A sample of an organization's event flow. */
         FlowPoint: components["schemas"]["Flow"] & {
             /**
              * Format: int64
@@ -3749,35 +3767,35 @@ export interface components {
              */
             at: number;
         };
-        /** @description An organisation's flow over time. */
+        /** @description An organization's event flow over time. */
         FlowSeries: {
-            /** @description The organisation's id. */
+            /** @description The organization's ID. */
             org_id: string;
-            /** @description A point every 5 s, the oldest first, and a last one for now. */
+            /** @description One point every 5 s, oldest first, followed by a point for the current time. */
             points: components["schemas"]["FlowPoint"][];
         };
-        /** @description A new formation. The gateway makes its root of trust, unless one is given. */
+        /** @description A new formation. The gateway generates its root of trust unless one is provided. */
         FormationBody: {
-            /** @description The formation's id: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or digit. */
+            /** @description The formation's ID: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or digit. */
             app_id: string;
             /** @description With `shared_key`: the devices' app ID (`PEAT_NODE_APP_ID`), if it differs from `app_id`. */
             device_app_id?: string | null;
             enrollment?: components["schemas"]["EnrollmentBody"] | null;
-            /** @description What a device needs in order to be enrolled. */
+            /** @description Determines what a device needs to enroll. */
             enrollment_policy?: components["schemas"]["Policy"];
             /**
-             * @description The genesis of an existing mesh, in base64: plain, or sealed as the single-node gateway
-             *     stored it (`PENV` version 1) with a key that this node has. The mesh's name must be
+             * @description The genesis of an existing mesh, in base64: either plaintext, or encrypted in the single-node
+             *     gateway's storage format (`PENV` version 1) with a key that this node has. The mesh name must equal
              *     `app_id`.
              */
             genesis?: string | null;
             /**
              * @description The base64 key of an existing peat-node mesh (`PEAT_NODE_SHARED_KEY`), instead of `genesis`.
-             *     `mesh_access` then defaults to `secret`. Needs cluster version 8.
+             *     `mesh_access` then defaults to `secret`. Requires cluster version 8.
              */
             shared_key?: string | null;
             /**
-             * @description Mesh nodes to dial: `host:port`, or `name@host:port` where the endpoint id is derived from the
+             * @description Mesh nodes to dial: `host:port`, or `name@host:port` if the endpoint ID is derived from the
              *     node's name. At most 64.
              */
             static_peers?: string[];
@@ -3807,20 +3825,20 @@ export interface components {
             /** @description Whether the gateway has everything that the formation's devices have offered. */
             status: components["schemas"]["CompletenessStatus"];
         };
-        /** @description How many devices wait in a formation. */
+        /** @description Counts of pending and denied enrollment requests in one formation. */
         FormationInbox: {
-            /** @description The formation's id. */
+            /** @description The formation's ID. */
             app_id: string;
-            /** @description The number of denied requests that are still kept. */
+            /** @description The number of denied requests that are still retained. */
             denied: number;
             /**
              * Format: int64
-             * @description Unix time in ms of the oldest waiting request; null if no device waits.
+             * @description Unix time in ms of the oldest pending request; null if there is none.
              */
             oldest_requested_at?: number | null;
-            /** @description The organisation's id. */
+            /** @description The organization's ID. */
             org_id: string;
-            /** @description The number of devices that wait for approval. */
+            /** @description The number of devices that are pending approval. */
             waiting: number;
         };
         /** @description Changes to a formation. Omitted fields keep their values. */
@@ -3835,33 +3853,33 @@ export interface components {
             /** @description Replaces the list of mesh nodes that the gateway dials: `host:port` or `name@host:port`. */
             static_peers?: string[] | null;
         };
-        /** @description A formation's usage of quotas, and its numbers of devices and tokens. */
+        /** @description A formation's quota usage, and its device and token counts. */
         FormationUsage: {
-            /** @description The formation's id. */
+            /** @description The formation's ID. */
             app_id: string;
             /** @description Valid certificates, against `max_peers_per_formation`. */
             certificates: components["schemas"]["QuotaUse"];
             /**
              * Format: int64
-             * @description The number of mesh nodes that are connected to the gateway.
+             * @description The number of devices that are connected to the gateway.
              */
             connected: number;
-            /** @description Documents, deleted ones included, against `max_documents_per_formation`. */
+            /** @description Documents, including deleted ones, against `max_documents_per_formation`. */
             documents: components["schemas"]["QuotaUse"];
             /**
              * Format: int32
-             * @description The number of enrolment tokens, usable or not.
+             * @description The number of enrollment tokens, including those that can no longer be used.
              */
             tokens: number;
             /**
              * Format: int64
-             * @description The number of devices that wait for approval.
+             * @description The number of devices that are pending approval.
              */
             waiting: number;
         };
-        /** @description A formation: one mesh of an organisation, with its own root of trust. */
+        /** @description A formation: one mesh of an organization, with its own root of trust. */
         FormationView: {
-            /** @description The formation's id, which is also the mesh's name. Chosen at creation and never changed. */
+            /** @description The formation's ID, which is also the mesh's name. Chosen at creation and never changed. */
             app_id: string;
             /**
              * Format: int64
@@ -3869,7 +3887,7 @@ export interface components {
              *     version 7.
              */
             changed_at?: number | null;
-            /** @description The principal that wrote this revision; null for one from before cluster version 7. */
+            /** @description The principal that wrote this revision; null for a revision from before cluster version 7. */
             changed_by?: string | null;
             /**
              * Format: int64
@@ -3878,27 +3896,27 @@ export interface components {
             created_at: number;
             /**
              * Format: int32
-             * @description The number of documents in the formation, deleted ones included.
+             * @description The number of documents in the formation, including deleted ones.
              */
             documents: number;
             /** @description The settings for certificates and mesh access. */
             enrollment: components["schemas"]["EnrollmentView"];
-            /** @description What a device needs in order to be enrolled. */
+            /** @description Determines what a device needs to enroll. */
             enrollment_policy: components["schemas"]["Policy"];
             /**
-             * @description Where devices reach the gateway in this mesh, as `host:port`; empty where the gateway
-             *     doesn't know. See `PEAT_MESH_ADVERTISE`.
+             * @description The addresses at which devices reach the gateway in this mesh, as `host:port`; empty if unknown.
+             *     See `PEAT_MESH_ADVERTISE`.
              */
             mesh_addresses: string[];
-            /** @description The mesh's id: 8 upper-case hexadecimal digits, unique in the cluster. */
+            /** @description The mesh's ID: 8 uppercase hexadecimal digits, unique in the cluster. */
             mesh_id: string;
             /**
              * Format: int32
-             * @description The UDP port at which the gateway's leader listens for this mesh, the same for the formation's whole life; null
-             *     where `PEAT_MESH_BIND` has port 0.
+             * @description The UDP port on which the leader listens for this mesh, fixed for the lifetime of the formation; null
+             *     if `PEAT_MESH_BIND` has port 0.
              */
             mesh_port?: number | null;
-            /** @description The organisation that owns the formation. */
+            /** @description The organization that owns the formation. */
             org_id: string;
             /**
              * Format: int64
@@ -3910,25 +3928,25 @@ export interface components {
             /** @description Whether the gateway observes the mesh. */
             status: components["schemas"]["Status"];
         };
-        /** @description Whether and how a chain is forwarded. */
+        /** @description The forwarding status of an audit chain. */
         ForwardingAnswer: {
             forwarding?: components["schemas"]["ForwardingView"] | null;
-            /** @description The webhook's secret, only in the answer to the request that made the secret. */
+            /** @description The webhook signing secret. Returned only by the request that generated it. */
             signing_secret?: string | null;
         };
         /** @description The settings for forwarding an audit chain to a destination. */
         ForwardingBody: {
-            /** @description For the cluster: forwards the chains of all organisations too. */
+            /** @description For the cluster's chain: also forwards the chains of all organizations. */
             all_chains?: boolean;
             /** @description Whether only checkpoints are forwarded, and no other entries. */
             checkpoints_only?: boolean;
             credentials?: components["schemas"]["Credentials"] | null;
-            /** @description The destination, as for a sink; any kind but Postgres. */
+            /** @description The destination, in the same format as for a sink. All types except Postgres are supported. */
             sink_type: components["schemas"]["SinkType"];
         };
-        /** @description The settings and progress of an audit chain's forwarding, without credentials. */
+        /** @description The forwarding settings and progress of an audit chain, without credentials. */
         ForwardingView: {
-            /** @description Whether the chains of all organisations are forwarded too. */
+            /** @description Whether the chains of all organizations are forwarded too. */
             all_chains: boolean;
             /** @description Whether only checkpoints are forwarded, and no other entries. */
             checkpoints_only: boolean;
@@ -3941,10 +3959,10 @@ export interface components {
             forwarded_through: number;
             /**
              * Format: int64
-             * @description The forwarding's revision, which `If-Match` can name.
+             * @description The revision of the forwarding settings, for `If-Match`.
              */
             revision: number;
-            /** @description Where the entries go. */
+            /** @description The destination of the entries. */
             sink_type: components["schemas"]["SinkType"];
         };
         /** @description Content that is missing from a formation. */
@@ -3972,13 +3990,13 @@ export interface components {
         GapReason: "formation_unavailable" | "journal_full" | "handshake_failed" | "device_rejected" | "device_not_pushing" | "malformed_frame" | "document_too_large" | "key_too_long" | "nesting_too_deep" | "document_rejected" | "document_quota";
         /** @description A role, and the scope in which the role applies. */
         GrantView: {
-            /** @description The only formation in which the role applies; null for the whole organisation. */
+            /** @description The formation that the role is restricted to; null for the whole organization. */
             app_id?: string | null;
-            /** @description The organisation in which the role applies; null for the whole platform. */
+            /** @description The organization in which the role applies; null for the whole platform. */
             org_id?: string | null;
-            /** @description What the role allows, each as `resource:verb`. */
+            /** @description The role's permissions, each as `resource:verb`. */
             permissions: string[];
-            /** @description The role's name, as `GET /access/roles` lists it. */
+            /** @description The role name, as listed by `GET /access/roles`. */
             role: string | ("platform-admin" | "platform-auditor" | "monitor" | "backup-operator" | "key-officer" | "node-operator" | "org-admin" | "org-operator" | "integrator" | "enrollment-officer" | "org-auditor" | "document-reader" | "org-viewer");
         };
         /**
@@ -3986,12 +4004,12 @@ export interface components {
          * @enum {string}
          */
         HealthStatus: "ok" | "degraded";
-        /** @description The health of the node that answers. */
+        /** @description The health of the responding node. */
         HealthView: {
             /** @description The node's active alarms. A node with alarms may still be ready. */
             alarms?: components["schemas"]["AlarmView"][];
             completeness?: components["schemas"]["CompletenessStatus"] | null;
-            /** @description Problems that don't keep the node from serving. */
+            /** @description Problems that don't prevent the node from serving requests. */
             problems?: string[];
             /** @description Why the node isn't ready; absent if it is ready. */
             reason?: string | null;
@@ -4000,9 +4018,9 @@ export interface components {
             /** @description The version of the gateway. */
             version: string;
         };
-        /** @description A role that a principal holds, with the binding that gives the role. */
+        /** @description A role that a principal holds, with the binding that grants it. */
         HeldGrantView: components["schemas"]["GrantView"] & {
-            /** @description The binding that gives the role; null for a token's own role. */
+            /** @description The binding that grants the role; null for a token's own role. */
             binding_id?: string | null;
         };
         /**
@@ -4012,7 +4030,7 @@ export interface components {
         HitKind: "organization" | "formation" | "sink" | "member" | "certificate" | "enrollment" | "token" | "document";
         /** @description A signed-in principal and the method of sign-in. */
         HolderView: {
-            /** @description The provider's groups that the person was in at sign-in. */
+            /** @description The user's groups at the provider at the time of sign-in. */
             groups: string[];
             /**
              * @description How the principal was authenticated: `admin_token`, `api_token`, `oidc`, `saml`,
@@ -4023,39 +4041,39 @@ export interface components {
             name: string;
             /** @description The name in the audit log. */
             principal: string;
-            /** @description The identity provider of a person: `ORG:ID`, or `ID` for one of the platform. */
+            /** @description The user's identity provider: `ORG:ID`, or `ID` for a platform provider. */
             provider?: string | null;
         };
-        /** @description How many devices wait. */
+        /** @description Counts of pending and denied enrollment requests. */
         InboxCounts: {
-            /** @description The number of denied requests that are still kept. */
+            /** @description The number of denied requests that are still retained. */
             denied: number;
             /** @description The formations that have requests or the policy `Strict`. */
             formations: components["schemas"]["FormationInbox"][];
-            /** @description The number of devices that wait for approval, in all listed formations. */
+            /** @description The number of devices that are pending approval, across all listed formations. */
             waiting: number;
         };
-        /** @description A device's request, with its formation. */
+        /** @description A device's enrollment request, with its formation. */
         InboxEntry: components["schemas"]["EnrollmentRequestView"] & {
-            /** @description The formation's id. */
+            /** @description The formation's ID. */
             app_id: string;
-            /** @description The organisation's id. */
+            /** @description The organization's ID. */
             org_id: string;
         };
         /** @description A job to start. */
         JobBody: {
             /** @description The kind of job to start: `verify` or `backup`. */
             kind: components["schemas"]["JobKind"];
-            /** @description The organisation whose audit chain is verified; without it, the cluster's chain. */
+            /** @description The organization whose audit chain to verify. Default: the cluster's chain. */
             org_id?: string | null;
         };
         /**
-         * @description What a job does.
+         * @description The type of a job.
          * @enum {string}
          */
         JobKind: "redrive" | "rewrap" | "verify" | "backup";
         /**
-         * @description Whether a job runs, or how it ended.
+         * @description Whether a job is running, or how it finished.
          * @enum {string}
          */
         JobState: "running" | "done" | "failed" | "cancelled";
@@ -4063,16 +4081,16 @@ export interface components {
         JobView: {
             /**
              * Format: int64
-             * @description Unix time in ms at which the job began.
+             * @description Unix time in ms at which the job started.
              */
             began_at: number;
-            /** @description The principal that asked for the job; null for a re-wrap. */
+            /** @description The principal that requested the job; null for a re-wrap. */
             began_by?: string | null;
-            /** @description Whether the job runs and is of a kind that can be cancelled. */
+            /** @description Whether the job is running and its kind supports cancellation. */
             cancellable: boolean;
             /**
              * Format: int64
-             * @description The number of items that succeeded, including letters that were discarded meanwhile.
+             * @description The number of items that succeeded, including dead letters that were discarded in the meantime.
              */
             done: number;
             /**
@@ -4082,89 +4100,89 @@ export interface components {
             failed: number;
             /**
              * Format: int64
-             * @description Unix time in ms at which the job's end was recorded; null until then.
+             * @description Unix time in ms at which the job was recorded as finished; null until then.
              */
             finished_at?: number | null;
-            /** @description The job's id: its owner and the log index at which the job began, such as `acme.8412`. */
+            /** @description The job's ID: its owner and the log index at which it started, such as `acme.8412`. */
             job_id: string;
             kind: components["schemas"]["JobKind"];
-            /** @description The result or the first failure, for people. */
+            /** @description A human-readable description of the result or the first failure. */
             message?: string | null;
-            /** @description The organisation that owns the job; null for the cluster's own jobs. */
+            /** @description The organization that owns the job; null for cluster-level jobs. */
             org_id?: string | null;
             /** @description The sink whose dead letters are redriven; null for other kinds of job. */
             sink_id?: string | null;
             state: components["schemas"]["JobState"];
             /**
              * Format: int64
-             * @description The number of items to process: letters, secrets, entries or snapshots.
+             * @description The number of items to process: dead letters, secrets, audit entries or snapshots.
              */
             total: number;
         };
         /** @description The existing members through which this node joins a cluster. */
         JoinRequest: {
-            /** @description `host:port` of members' peer listeners, 1 to 16. */
+            /** @description The peer listener addresses of 1 to 16 members, as `host:port`. */
             addresses: string[];
         };
-        /** @description A Kafka topic; the key of a record is the document's. */
+        /** @description Produces events to a Kafka topic. The record key is the document key. */
         KafkaSink: {
-            /** @description `host:port`, or several separated by commas; without it, the brokers of the node's configuration. */
+            /** @description Comma-separated list of `host:port` addresses. Defaults to the brokers in the node's configuration. */
             brokers?: string;
             sasl?: components["schemas"]["SaslMechanism"] | null;
-            /** @description Whether the brokers speak TLS. Certificates in the credentials say so too. */
+            /** @description Whether to connect to the brokers over TLS. Implied if the credentials include certificates. */
             tls?: boolean;
-            /** @description The topic for events: letters, digits, `.`, `_` and `-`. `{app_id}` in the name gives each formation a topic of its own. */
+            /** @description Topic name: letters, digits, `.`, `_` and `-`. Include `{app_id}` to use a separate topic per formation. */
             topic: string;
         };
         /**
-         * @description The keys that seal secrets. A key's name consists of its provider and its id at that provider,
+         * @description The keys that encrypt secrets. A key name consists of the provider and the key's ID at that provider,
          *     and reveals no key material.
          */
         KeysView: {
-            /** @description The name of the sealing key in the answering node's configuration. */
+            /** @description The name of the encryption key in the responding node's configuration. */
             configured: string;
             /** @description The keys that each member has reported. */
             nodes: components["schemas"]["NodeKeysView"][];
-            /** @description What is wrong with the key providers of the node that answers. */
+            /** @description Problems with the responding node's key providers. */
             problems: string[];
             rewrap?: components["schemas"]["RewrapView"] | null;
-            /** @description The name of the key with which the cluster seals new secrets. */
+            /** @description The name of the key that the cluster uses to encrypt new secrets. */
             sealing: string;
         };
         /**
-         * @description An event that was taken out of its sink's queue: a refused event, or a later event of the same
-         *     document.
+         * @description A dead letter: an event that was removed from its sink's queue, either because the sink rejected it
+         *     or because it follows a rejected event of the same document.
          */
         LetterView: {
-            /** @description The destination's last answer to this event. */
+            /** @description The destination's last response to this event. */
             answer: string;
-            /** @description The formation in whose mesh the document lives. */
+            /** @description The formation that the document belongs to. */
             app_id: string;
             /**
              * Format: int32
-             * @description Delivery attempts so far; 0 where the event only waits behind another.
+             * @description The number of delivery attempts so far; 0 if the event is only blocked by an earlier one.
              */
             attempts: number;
             /** @description The document's key. */
             document_id: string;
-            /** @description The event's identity, hexadecimal. */
+            /** @description The event ID, in hexadecimal. */
             event_id: string;
             /**
              * Format: int64
-             * @description Unix time in ms at which the event was last refused; null if it never was.
+             * @description Unix time in ms at which the event was last rejected; null if it was never rejected.
              */
             refused_at?: number | null;
             /**
              * Format: int64
-             * @description The event's position in the organisation's journal, which also identifies the letter.
+             * @description The event's position in the organization's journal, which also identifies the dead letter.
              */
             sequence: number;
             /**
              * Format: int64
-             * @description Unix time in ms at which the event left the queue.
+             * @description Unix time in ms at which the event was dead-lettered.
              */
             set_aside_at: number;
-            /** @description Whether the letter waits for an operator or is due for delivery. */
+            /** @description Whether the dead letter is waiting for an operator or is due for delivery. */
             state: components["schemas"]["StateView"];
         };
         /** @description A member's backups. */
@@ -4175,63 +4193,63 @@ export interface components {
         MemberVitals: components["schemas"]["AskedMember"] & {
             vitals?: components["schemas"]["Vitals"] | null;
         };
-        /** @description The result of a membership change or a transfer of leadership. */
+        /** @description The result of a membership change or a leadership transfer. */
         MembershipChangedView: {
             /**
              * Format: int64
-             * @description The membership's revision after the change, for the next change's `If-Match`.
+             * @description The membership revision after the change, for use in the next change's `If-Match`.
              */
             membership: number;
-            /** @description The id of the node that was added, promoted or removed; after a transfer, the leader's id. */
+            /** @description The ID of the node that was added, promoted or removed; after a transfer, the leader's ID. */
             node_id: string;
         };
-        /** @description A NATS JetStream stream; subject `{org}.{prefix}.{app}.{document}`. */
+        /** @description Publishes events to a NATS JetStream stream, on the subject `{org}.{prefix}.{app}.{document}`. */
         NatsSink: {
-            /** @description Whether messages carry the `ce-` headers of CloudEvents 1.0. */
+            /** @description Whether to add CloudEvents 1.0 `ce-` headers to messages. */
             cloudevents?: boolean;
-            /** @description The beginning of every subject: tokens of letters, digits, `_` and `-`, joined by dots. */
+            /** @description The `{prefix}` part of every subject: dot-separated tokens of letters, digits, `_` and `-`. */
             subject_prefix: string;
             /**
-             * @description `nats://host:port` or `tls://host:port`, or several servers of one cluster, separated by commas; without it, the
-             *     server of the node's configuration.
+             * @description `nats://host:port` or `tls://host:port`, or a comma-separated list of servers in one cluster. Defaults
+             *     to the server in the node's configuration.
              */
             url?: string;
         };
         /** @description A node to add to the cluster. */
         NewMember: {
-            /** @description The node stays a learner until it is promoted by hand. */
+            /** @description Keeps the node as a learner until it is promoted manually. */
             learner_only?: boolean;
-            /** @description `host:port` of the new node's peer listener; the node runs there with `PEAT_BOOTSTRAP=wait`. */
+            /** @description The `host:port` of the new node's peer listener. The node must be running with `PEAT_BOOTSTRAP=wait`. */
             peer_address: string;
         };
-        /** @description A new organisation. */
+        /** @description A new organization. */
         NewOrganization: {
-            /** @description The organisation's name as people see it: 1 to 1024 bytes. */
+            /** @description The organization's display name: 1 to 1024 bytes. */
             display_name: string;
             /**
-             * @description The organisation's id: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or
+             * @description The organization's ID: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or
              *     digit.
              */
             org_id: string;
             quotas?: components["schemas"]["QuotasPatch"] | null;
         };
-        /** @description Which keys a member can use. */
+        /** @description The keys that a member can use. */
         NodeKeysView: {
             /**
-             * @description The member's keys; the first is the key that its configuration would seal with. Empty until
-             *     the member has reported.
+             * @description The member's keys; the first is its configured encryption key. Empty until the member has
+             *     reported its keys.
              */
             keys: string[];
             /** @description The member's configured name. */
             name: string;
-            /** @description The member's node id. */
+            /** @description The member's node ID. */
             node_id: string;
         };
         /** @description A member of the cluster, with its role, progress and alarms. */
         NodeView: {
             /** @description The URL of the node's HTTP API. */
             address: string;
-            /** @description The node's raised alarms; empty while the node is healthy or down. */
+            /** @description The node's active alarms; empty while the node is healthy or down. */
             alarms: components["schemas"]["AlarmView"][];
             /**
              * Format: int64
@@ -4242,13 +4260,13 @@ export interface components {
             build_version: string;
             /**
              * Format: int64
-             * @description How many entries of the leader's log the node lacks; null if no leader answers.
+             * @description The number of log entries by which the node is behind the leader; null if no leader responds.
              */
             lag?: number | null;
             /**
              * Format: int64
-             * @description Milliseconds since the node answered the leader's heartbeat; null on the leader, and where
-             *     it never did.
+             * @description Milliseconds since the node last responded to the leader's heartbeat; null for the leader, and
+             *     if the node has never responded.
              */
             last_contact_ms?: number | null;
             /**
@@ -4258,24 +4276,24 @@ export interface components {
             last_log_index: number;
             /**
              * Format: int64
-             * @description The index up to which the node's log matches the leader's; null if no leader answers.
+             * @description The index up to which the node's log matches the leader's; null if no leader responds.
              */
             matched_index?: number | null;
-            /** @description The node's name for people, from `PEAT_NODE_NAME`. */
+            /** @description The node's human-readable name, from `PEAT_NODE_NAME`. */
             name: string;
-            /** @description The node's id: 16 hexadecimal digits. */
+            /** @description The node's ID: 16 hexadecimal digits. */
             node_id: string;
-            /** @description The `host:port` of the node's listener for other cluster nodes. */
+            /** @description The `host:port` of the node's peer listener, used by other cluster nodes. */
             peer_address: string;
-            /** @description Why the node didn't answer, and what to do; null where it did. */
+            /** @description Why the node did not respond, and what to do; null if it responded. */
             problem?: string | null;
-            /** @description Whether the member answered this node in time. */
+            /** @description Whether the member responded to this node before the timeout. */
             reachable: boolean;
-            /** @description The node's part in consensus at the moment. */
+            /** @description The node's current Raft role. */
             role: components["schemas"]["RoleView"];
             /** @description Hash of the node's state at `applied_index`, hexadecimal; null while it is down. */
             state_hash?: string | null;
-            /** @description Whether the node may be stopped now. */
+            /** @description Whether the node can be stopped now. */
             stop: components["schemas"]["StopAdvice"];
             /**
              * @description The oldest and the newest cluster version that the node's build supports; null while the
@@ -4290,44 +4308,44 @@ export interface components {
             /** @description True for a voter, false for a learner. */
             voter: boolean;
         };
-        /** @description An error as OAuth clients read it (RFC 6749 §5.2). */
+        /** @description An OAuth error response (RFC 6749 §5.2). */
         OauthError: {
-            /** @description The gateway's own code, as in problem documents. */
+            /** @description The gateway's own error code, as in problem documents. */
             code: string;
-            /** @description OAuth's word for the error, such as `invalid_request` or `authorization_pending`. */
+            /** @description The OAuth error code, such as `invalid_request` or `authorization_pending`. */
             error: string;
             /** @description What is wrong, and what to do. */
             error_description: string;
         };
-        /** @description The settings of an OpenID provider, without the client's secret. */
+        /** @description The settings of an OpenID provider, without the client secret. */
         OidcSettings: {
-            /** @description A token that is shown to the gateway must name one of these in `aud`. Default: the client id. */
+            /** @description A token presented to the gateway must list one of these in `aud`. Default: the client ID. */
             audiences?: string[];
             /**
-             * @description The only authorities that may sign the provider's TLS certificate, as PEM. Default: the
-             *     machine's trusted authorities.
+             * @description The CA bundle, as PEM, for verifying the provider's TLS certificate. If set, no other CAs are trusted.
+             *     Default: the system trust store.
              */
             ca_pem?: string | null;
-            /** @description The gateway's client id at the provider. */
+            /** @description The gateway's client ID at the provider. */
             client_id: string;
             /**
              * Format: int64
-             * @description Seconds by which the provider's clock may differ, at most 600. Default: 60.
+             * @description The tolerated clock skew with the provider in seconds, at most 600. Default: 60.
              */
             clock_skew_s?: number | null;
-            /** @description The claim that lists groups; a nested one is written as `realm_access.roles`. Default: `groups`. */
+            /** @description The claim that lists groups; write a nested claim as `realm_access.roles`. Default: `groups`. */
             groups_claim?: string | null;
-            /** @description The issuer, as tokens name it in `iss`: `https`, or `http` on loopback. */
+            /** @description The issuer, as it appears in the `iss` claim: `https`, or `http` on loopback. */
             issuer_url: string;
             /**
-             * @description The claim that names a person; people must not be able to choose its value. Default: `email`, which counts only
-             *     where it is verified. Without the claim the name is `sub:` and the subject.
+             * @description The claim that provides a user's name; users must not be able to choose its value. Default: `email`, which
+             *     is used only if it is verified. Without the claim, the name is `sub:` followed by the subject.
              */
             name_claim?: string | null;
-            /** @description Scopes that a sign-in asks for besides `openid`. Default: `profile` and `email`. */
+            /** @description Scopes to request at sign-in, in addition to `openid`. Default: `profile` and `email`. */
             scopes?: string[];
         };
-        /** @description A session that has not ended. */
+        /** @description An active session. */
         OpenSessionView: components["schemas"]["HolderView"] & {
             /**
              * Format: int64
@@ -4336,7 +4354,7 @@ export interface components {
             created_at: number;
             /**
              * Format: int64
-             * @description Unix time in ms at which the session ends at the latest.
+             * @description Unix time in ms at which the session expires, regardless of activity.
              */
             expires_at: number;
             /**
@@ -4344,30 +4362,30 @@ export interface components {
              * @description Unix time in ms of the session's last use, to within five minutes.
              */
             last_used_at: number;
-            /** @description The id by which the session is ended; not the cookie. */
+            /** @description The ID used to revoke the session. This is not the cookie value. */
             session_id: string;
             /** @description The address from which the holder signed in. */
             source: string;
         };
         /** @description A dead letter with its event. */
         OpenedLetterView: components["schemas"]["LetterView"] & {
-            /** @description The headers of a webhook's last answer: at most 24, and 1 KiB together. */
+            /** @description The headers of a webhook's last response: at most 24, and 1 KiB in total. */
             answer_headers: components["schemas"]["AnswerHeaderView"][];
             /** @description The event that wasn't delivered. */
             event: components["schemas"]["EventView"];
         };
         /**
-         * @description Whether a document's later events wait behind an event that the sink refused.
+         * @description Whether an event that the sink rejected blocks later events of the same document.
          * @enum {string}
          */
         OrderView: "strict" | "relaxed";
-        /** @description Changes to an organisation. Omitted fields keep their values. */
+        /** @description Changes to an organization. Omitted fields keep their values. */
         OrganizationPatch: {
-            /** @description The organisation's name as people see it: 1 to 1024 bytes. */
+            /** @description The organization's display name: 1 to 1024 bytes. */
             display_name?: string | null;
             quotas?: components["schemas"]["QuotasPatch"] | null;
         };
-        /** @description An organisation: a tenant whose data no other organisation sees. */
+        /** @description An organization: a tenant whose data is not visible to other organizations. */
         OrganizationView: {
             /**
              * Format: int64
@@ -4375,32 +4393,32 @@ export interface components {
              *     version 7.
              */
             changed_at?: number | null;
-            /** @description The principal that wrote this revision; null for one from before cluster version 7. */
+            /** @description The principal that wrote this revision; null for a revision from before cluster version 7. */
             changed_by?: string | null;
             /**
              * Format: int64
-             * @description Unix time in ms at which the organisation was created.
+             * @description Unix time in ms at which the organization was created.
              */
             created_at: number;
-            /** @description The organisation's name as people see it. */
+            /** @description The organization's display name. */
             display_name: string;
-            /** @description The organisation's id, chosen at creation and never changed. */
+            /** @description The organization's ID, chosen at creation and never changed. */
             org_id: string;
-            /** @description Limits on what the organisation may hold. */
+            /** @description The organization's resource quotas. */
             quotas: components["schemas"]["QuotasView"];
             /**
              * Format: int64
-             * @description The organisation's revision, also sent as `ETag`, for `If-Match`.
+             * @description The organization's revision, also sent as `ETag`, for `If-Match`.
              */
             revision: number;
         };
         /** @description A mesh node that is or was connected to the gateway. */
         PeerView: {
-            /** @description Where the node was last reached. */
+            /** @description The addresses at which the node was last reached. */
             addresses: string[];
-            /** @description The formation's id. */
+            /** @description The formation's ID. */
             app_id: string;
-            /** @description Whether the node is connected to the gateway. Always false below cluster version 7. */
+            /** @description Whether the node is connected to the gateway. Always false before cluster version 7. */
             connected: boolean;
             /**
              * Format: int64
@@ -4410,11 +4428,11 @@ export interface components {
             connected_since?: number | null;
             /**
              * Format: int64
-             * @description The number of the node's documents that the gateway still lacked at `last_seen`; null if
+             * @description The number of the node's documents that the gateway had not yet received at `last_seen`; null if
              *     unknown.
              */
             documents_behind?: number | null;
-            /** @description The node's endpoint id: 64 hexadecimal digits. */
+            /** @description The node's endpoint ID: 64 hexadecimal digits. */
             endpoint_id: string;
             /**
              * Format: int64
@@ -4422,73 +4440,76 @@ export interface components {
              */
             last_seen: number;
             /**
-             * @description The node id in the peer's certificate; null without a certificate, or if the caller may not
-             *     read certificates.
+             * @description The node ID in the peer's certificate; null if it has no certificate, or if the caller lacks
+             *     permission to read certificates.
              */
             node_id?: string | null;
             /**
              * @deprecated
-             * @description Equal to `endpoint_id`. Prefer `endpoint_id`, because `peer_id` is a node id elsewhere.
+             * @description Equal to `endpoint_id`. Prefer `endpoint_id`, because `peer_id` is a node ID elsewhere.
              */
             peer_id: string;
         };
         /**
-         * @description What a device needs in order to be enrolled.
+         * @description The enrollment policy, which determines what a device needs to enroll.
          * @enum {string}
          */
         Policy: "Open" | "Controlled" | "Strict";
-        /** @description The tables `documents` and `events` in a Postgres database. */
+        /** @description Writes to the `documents` and `events` tables in a Postgres database. */
         PostgresSink: {
-            /** @description The schema of the tables: small letters, digits and `_`; `peat` by default. */
+            /** @description The schema that contains the tables: lowercase letters, digits and `_`. Defaults to `peat`. */
             schema?: string;
-            /** @description `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in it moves to the credentials. */
+            /**
+             * @description `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in the URL is
+             *     moved to the credentials.
+             */
             url: string;
         };
-        /** @description A problem document (RFC 9457), which says why a request failed. */
+        /** @description A problem document (RFC 9457), which describes why a request failed. */
         Problem: {
-            /** @description The stable error code in snake_case, for programs to compare. */
+            /** @description The stable, machine-readable error code, in snake_case. */
             code: string;
-            /** @description What was attempted, what is wrong, what to do. */
+            /** @description A human-readable description of what was attempted, what went wrong and what to do. */
             detail: string;
-            /** @description The wrong fields, where the problem is in the request's body. */
+            /** @description The invalid fields, if the problem is in the request body. */
             errors?: components["schemas"]["FieldProblem"][];
-            /** @description The request's id, as in the header `x-request-id`. */
+            /** @description The request ID, as in the `x-request-id` header. */
             request_id: string;
             /**
              * Format: int32
              * @description The HTTP status.
              */
             status: number;
-            /** @description The HTTP status in words. */
+            /** @description The reason phrase of the HTTP status. */
             title: string;
-            /** @description Names the kind of problem: `urn:peat-gateway:problem:<code>`. */
+            /** @description Identifies the problem type: `urn:peat-gateway:problem:<code>`. */
             type: string;
         };
-        /** @description Options of a learner's promotion. */
+        /** @description Options for promoting a learner. */
         Promotion: {
-            /** @description Id of a member that the promoted node replaces. That member is removed in the same change. */
+            /** @description ID of a member that the promoted node replaces. That member is removed in the same change. */
             replaces?: string | null;
         };
         /**
-         * @description A new identity provider, or changes to one. The same object takes the fields of `OidcSettings`,
+         * @description A new identity provider, or changes to one. The object also accepts the fields of `OidcSettings`,
          *     `SamlSettings` or `CertificateSettings`; `null` resets such a field.
          */
         ProviderBody: {
-            /** @description The OpenID client's secret: stored sealed, and never shown. */
+            /** @description The OpenID Connect client secret. It is stored encrypted and never returned. */
             client_secret?: string | null;
-            /** @description What the sign-in page calls the provider. Default: the id. */
+            /** @description The provider's name on the sign-in page. Default: the ID. */
             display_name?: string | null;
-            /** @description Whether the provider's proofs are accepted. Disabling a provider ends its people's sessions. */
+            /** @description Whether the provider's credentials are accepted. Disabling a provider revokes its users' sessions. */
             enabled?: boolean | null;
-            /** @description The id of a new provider, which ends the provider's URLs. Generated if omitted. */
+            /** @description The ID of a new provider, used at the end of the provider's URLs. Generated if omitted. */
             idp_id?: string | null;
             kind?: components["schemas"]["ProviderKind"] | null;
-            /** @description Whom the provider vouches for. Default: people and devices. */
+            /** @description Whom the provider authenticates. Default: people and devices. */
             used_for?: components["schemas"]["UsedFor"][] | null;
         } & {
             [key: string]: unknown;
         };
-        /** @description What the check of a provider found. */
+        /** @description The results of checking a provider. */
         ProviderCheckView: {
             findings: components["schemas"]["ProviderFinding"][];
             /** @description Whether the provider passed every check. */
@@ -4498,11 +4519,11 @@ export interface components {
         ProviderFinding: {
             /** @description Whether this check passed. */
             ok: boolean;
-            /** @description What was found, and what to do about a fault. */
+            /** @description What the check found and, if it failed, what to do. */
             text: string;
         };
         /**
-         * @description The kinds of providers.
+         * @description The kind of an identity provider.
          * @enum {string}
          */
         ProviderKind: "oidc" | "saml" | "certificate";
@@ -4518,12 +4539,12 @@ export interface components {
              *     service (SAML); absent for client certificates.
              */
             callback?: string | null;
-            /** @description Where a person begins to sign in. */
+            /** @description The URL at which a user starts signing in. */
             login: string;
             /** @description The URL of the gateway's SAML metadata; absent for other kinds of provider. */
             metadata?: string | null;
         };
-        /** @description An identity provider. The same object holds the settings of the provider's kind. */
+        /** @description An identity provider. The object also contains the settings for the provider's kind. */
         ProviderView: {
             /**
              * Format: int64
@@ -4537,23 +4558,23 @@ export interface components {
              * @description Unix time of the creation, in ms.
              */
             created_at: number;
-            /** @description What the sign-in page calls the provider. */
+            /** @description The provider's name on the sign-in page. */
             display_name: string;
-            /** @description Whether the provider's proofs are accepted. */
+            /** @description Whether the provider's credentials are accepted. */
             enabled: boolean;
             /**
-             * @description Whether the provider is defined in the nodes' configuration, so that the API can't change
-             *     it.
+             * @description Whether the provider is defined in the node configuration, in which case it can't be changed
+             *     through the API.
              */
             from_configuration: boolean;
             /** @description Whether a client secret is stored. */
             has_secret: boolean;
-            /** @description The provider's id, unique within its organisation or among the platform's providers. */
+            /** @description The provider's ID, unique within its organization or among the platform's providers. */
             idp_id: string;
             kind: components["schemas"]["ProviderKind"];
-            /** @description The organisation that owns the provider; absent for a provider of the platform. */
+            /** @description The organization that owns the provider; absent for a platform provider. */
             org_id?: string | null;
-            /** @description The name in role bindings and sign-in routes: `ORG:ID`, or `ID` for the platform's. */
+            /** @description The name in role bindings and sign-in routes: `ORG:ID`, or `ID` for a platform provider. */
             provider: string;
             /**
              * Format: int64
@@ -4569,16 +4590,16 @@ export interface components {
         QuotaUse: {
             /**
              * Format: int64
-             * @description The limit that the quota sets.
+             * @description The quota limit.
              */
             allowed: number;
             /**
              * Format: int64
-             * @description What counts against the quota now.
+             * @description The current usage.
              */
             used: number;
         };
-        /** @description Quotas to set. An omitted quota keeps its value, or gets its default in a new organisation. */
+        /** @description Quotas to set. An omitted quota keeps its value, or gets its default in a new organization. */
         QuotasPatch: {
             /**
              * Format: int32
@@ -4587,12 +4608,12 @@ export interface components {
             max_cdc_sinks?: number | null;
             /**
              * Format: int32
-             * @description The maximum number of documents in one formation; default 10 000.
+             * @description The maximum number of documents in one formation; default 10,000.
              */
             max_documents_per_formation?: number | null;
             /**
              * Format: int32
-             * @description The maximum number of enrolments in one hour; default 1000.
+             * @description The maximum number of enrollments in one hour; default 1000.
              */
             max_enrollments_per_hour?: number | null;
             /**
@@ -4611,7 +4632,7 @@ export interface components {
              */
             max_peers_per_formation?: number | null;
         };
-        /** @description The quotas that limit an organisation's resources. */
+        /** @description The quotas that limit an organization's resources. */
         QuotasView: {
             /**
              * Format: int32
@@ -4620,12 +4641,12 @@ export interface components {
             max_cdc_sinks: number;
             /**
              * Format: int32
-             * @description The maximum number of documents in one formation, deleted ones included.
+             * @description The maximum number of documents in one formation, including deleted ones.
              */
             max_documents_per_formation: number;
             /**
              * Format: int32
-             * @description The maximum number of enrolments in one hour.
+             * @description The maximum number of enrollments in one hour.
              */
             max_enrollments_per_hour: number;
             /**
@@ -4635,8 +4656,8 @@ export interface components {
             max_formations: number;
             /**
              * Format: int64
-             * @description The maximum size of the undelivered journal in bytes. At the limit, mesh nodes wait for
-             *     their confirmations.
+             * @description The maximum size of the undelivered journal in bytes. At the limit, acknowledgments to devices
+             *     are delayed.
              */
             max_journal_bytes: number;
             /**
@@ -4659,11 +4680,11 @@ export interface components {
             to: number;
         };
         /**
-         * @description The proof that finishes a program's sign-in: `ticket` with `answer`, or `device_code`. With no
-         *     field, the connection's client certificate is used.
+         * @description The credential that completes a program's sign-in: `ticket` with `answer`, or `device_code`. If no
+         *     field is set, the connection's client certificate is used.
          */
         RedeemBody: {
-            /** @description The query or form that the browser brought, still URL-encoded. */
+            /** @description The query string or form data received from the browser, still URL-encoded. */
             answer?: string | null;
             /** @description The device code that `POST /session/device/{provider}` returned. */
             device_code?: string | null;
@@ -4680,59 +4701,60 @@ export interface components {
         } | {
             /**
              * Format: int64
-             * @description Unix time in ms at which the session ends at the latest.
+             * @description Unix time in ms at which the session expires, regardless of activity.
              */
             expires_at: number;
-            /** @description The person's name. */
+            /** @description The user's name. */
             name: string;
             /** @enum {string} */
             status: "signed_in";
             /** @description The session's secret, for `Authorization: Bearer`. */
             token: string;
         };
-        /** @description A stream of Redis or Valkey. */
+        /** @description Appends events to a Redis or Valkey stream. */
         RedisSink: {
             /** @description Whether the servers are a Redis Cluster. */
             cluster?: boolean;
             /**
              * Format: int64
-             * @description The stream keeps about this many entries (`MAXLEN ~`), read or not; all of them by default.
+             * @description Trims the stream to approximately this many entries (`MAXLEN ~`), whether or not they have been read.
+             *     No limit by default.
              */
             maxlen?: number | null;
             /** @description The stream's key. */
             stream: string;
             /**
-             * @description `redis://[user@]host[:port][/database]`, or `rediss://` for TLS; for a cluster, any of its nodes, separated by commas. A
-             *     password in it moves to the credentials.
+             * @description `redis://[user@]host[:port][/database]`, or `rediss://` for TLS. For a cluster, a comma-separated list
+             *     of any of its nodes. A password in the URL is moved to the credentials.
              */
             url: string;
         };
-        /** @description Which dead letters to deliver again. */
+        /** @description A request to redeliver dead letters. */
         RedriveBody: {
-            /** @description Only counts the selected letters, and changes nothing. */
+            /** @description Counts the selected dead letters without changing anything. */
             dry_run?: boolean;
-            /** @description Selects the letters that match all given criteria; `{"all": true}` selects every letter. */
+            /** @description Selects the dead letters that match all specified criteria; `{"all": true}` selects all of them. */
             which: components["schemas"]["Choice"];
         };
-        /** @description A certificate to register, signed by a mesh node that may enrol others. */
+        /** @description A certificate to register, signed by a device with permission to enroll others. */
         RegistrationBody: {
             /** @description The certificate in the mesh's wire format, in hexadecimal. */
             certificate: string;
         };
-        /** @description Options of a member's removal. */
+        /** @description Options for removing a member. */
         Removal: {
-            /** @description Removes the member even if too few reachable voters remain. Needs `reason`. */
+            /** @description Removes the member even if too few reachable voters would remain. Requires `reason`. */
             force?: boolean;
-            /** @description Why the removal is forced, 1 to 256 bytes; stands in the audit log. */
+            /** @description Why the removal is forced, 1 to 256 bytes; recorded in the audit log. */
             reason?: string | null;
         };
         /** @description A node that was removed. */
         RemovedView: {
             /** @description The name that the node had as a member. */
             name: string;
-            /** @description The node's id: 16 hexadecimal digits. */
+            /** @description The node's ID: 16 hexadecimal digits. */
             node_id: string;
-            /** @description The `host:port` of the node's listener for other cluster nodes. */
+            /** @description The `host:port` of the node's peer listener, used by other cluster nodes. */
             peer_address: string;
             /**
              * Format: int64
@@ -4742,7 +4764,7 @@ export interface components {
         };
         /** @description A device's request to renew its certificate. */
         RenewBody: {
-            /** @description The certificate that the device has, in hexadecimal. */
+            /** @description The device's current certificate, in hexadecimal. */
             certificate: string;
             /**
              * @description The device's Ed25519 signature, 128 hexadecimal digits, over the line
@@ -4751,7 +4773,7 @@ export interface components {
             signature: string;
             /**
              * Format: int64
-             * @description Unix time in ms at which the device signed.
+             * @description Unix time in ms at which the device signed the request.
              */
             timestamp_ms: number;
         };
@@ -4764,16 +4786,16 @@ export interface components {
             broken_at?: number | null;
             /**
              * Format: int64
-             * @description How many entries, from the first on, passed verification.
+             * @description The number of entries that passed verification, counting from the first.
              */
             entries: number;
             fault?: components["schemas"]["ChainFault"] | null;
             /**
-             * @description Hash of the newest entry, hexadecimal; absent if the chain is broken. Keep a copy: rewriting
+             * @description Hash of the newest entry, in hexadecimal; absent if the chain is broken. Keep a copy: rewriting
              *     the chain changes this hash.
              */
             head?: string;
-            /** @description Whether every entry is there and untouched. */
+            /** @description Whether every entry is present and unmodified. */
             intact: boolean;
         };
         /** @description The backup from which a cluster was restored. */
@@ -4781,12 +4803,12 @@ export interface components {
             /**
              * Format: int64
              * @description Unix time in ms up to which the backup contains the old cluster's state; null if an older
-             *     build did the restore.
+             *     build performed the restore.
              */
             as_of?: number | null;
-            /** @description The old cluster's id. */
+            /** @description The old cluster's ID. */
             cluster_id: string;
-            /** @description Whether nothing is delivered and no mesh observed until `POST /cluster/release`. */
+            /** @description Whether delivery and mesh observation are on hold until `POST /cluster/release`. */
             held: boolean;
             /**
              * Format: int64
@@ -4799,28 +4821,28 @@ export interface components {
              */
             restored_at: number;
             /**
-             * @description Warnings about changes that the backup may lack, a sentence each; empty once the cluster is
-             *     released.
+             * @description Warnings about changes that may be missing from the backup, one sentence each; empty once the
+             *     cluster is released.
              */
             unknown: string[];
         };
         /** @description The reason for a revocation, and whether to eject the key. */
         RevocationBody: {
-            /** @description Whether the certificates that the mesh node signed are revoked too, transitively. */
+            /** @description Whether to also revoke the certificates that the device signed, transitively. */
             eject?: boolean;
             /**
-             * @description Selects the certificate by its public key (64 hexadecimal digits), if the node id has had
+             * @description Selects the certificate by its public key (64 hexadecimal digits), if the node ID has had
              *     several keys. A key that is already revoked can still be ejected.
              */
             public_key?: string | null;
             /** @description Why the certificate is revoked; at most 1024 bytes. */
             reason?: string;
         };
-        /** @description A key that must not be trusted in the formation any more. */
+        /** @description A key that must no longer be trusted in the formation. */
         RevocationView: {
-            /** @description The id of the mesh node whose ejection revoked this key; null for a direct revocation. */
+            /** @description The node ID of the device whose ejection revoked this key; null for a direct revocation. */
             ejected_with?: string | null;
-            /** @description The node id that the key was certified for. */
+            /** @description The node ID that the key was certified for. */
             node_id: string;
             /** @description The revoked public key, in hexadecimal. */
             public_key: string;
@@ -4831,7 +4853,7 @@ export interface components {
              * @description Unix time in ms at which the key was revoked.
              */
             revoked_at: number;
-            /** @description The principal that ordered the revocation. */
+            /** @description The principal that requested the revocation. */
             revoked_by: string;
             /**
              * Format: int64
@@ -4839,15 +4861,15 @@ export interface components {
              */
             serial: number;
         };
-        /** @description A certificate that was revoked. */
+        /** @description A revoked certificate. */
         RevokedView: (components["schemas"]["CertificateView"] | null) & {
             /**
              * Format: int32
-             * @description How many further certificates the ejection revoked.
+             * @description The number of additional certificates revoked by the ejection.
              */
             others: number;
         };
-        /** @description The rate limit of a re-wrap or a key rotation. */
+        /** @description The rate limit of a rewrap or a key rotation. */
         RewrapOrder: {
             /**
              * Format: int32
@@ -4857,31 +4879,31 @@ export interface components {
             rows_per_second?: number;
         };
         /**
-         * @description The phase that a re-wrap is in.
+         * @description The phase of a rewrap.
          * @enum {string}
          */
         RewrapState: "rewrapping" | "checking" | "finished";
-        /** @description The progress of a re-wrap, which moves all sealed secrets to one key. */
+        /** @description The progress of a rewrap, which migrates all encrypted secrets to one key. */
         RewrapView: {
             /**
              * Format: int64
-             * @description Unix time in ms at which the re-wrap began.
+             * @description Unix time in ms at which the rewrap started.
              */
             began_at: number;
             /**
              * Format: int64
-             * @description The number of secrets that the current pass couldn't re-wrap so far. These secrets still
+             * @description The number of secrets that the current pass has failed to rewrap so far. These secrets still
              *     need their old key.
              */
             failed: number;
-            /** @description Why the first failed secret can't be re-wrapped; null if none failed. */
+            /** @description Why the first failed secret can't be rewrapped; null if none failed. */
             failure?: string | null;
             /**
              * Format: int64
-             * @description Unix time in ms at which the re-wrap finished; null while it runs.
+             * @description Unix time in ms at which the rewrap finished; null while it runs.
              */
             finished_at?: number | null;
-            /** @description The name of the key that the secrets move to. */
+            /** @description The name of the target key. */
             key: string;
             /**
              * Format: int64
@@ -4890,7 +4912,7 @@ export interface components {
             looked_at: number;
             /**
              * Format: int64
-             * @description The number of secrets that were re-wrapped, in all passes.
+             * @description The number of secrets that were rewrapped, in all passes.
              */
             rewrapped: number;
             /**
@@ -4898,32 +4920,32 @@ export interface components {
              * @description The maximum number of secrets examined per second.
              */
             rows_per_second: number;
-            /** @description The phase that a re-wrap is in. */
+            /** @description The current phase of the rewrap. */
             state: components["schemas"]["RewrapState"];
             /**
              * Format: int64
-             * @description The number of sealed secrets when the move began.
+             * @description The number of encrypted secrets when the rewrap started.
              */
             total: number;
         };
-        /** @description What a mesh node may do. */
+        /** @description A device's tier and permissions. */
         Rights: {
             /**
              * Format: int32
-             * @description The mesh node's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enrol others) and 8
+             * @description The device's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
              *     (administer).
              */
             permissions: number;
-            /** @description The node's level in the mesh's hierarchy. */
+            /** @description The device's tier in the mesh hierarchy. */
             tier: components["schemas"]["TierName"];
         };
         /**
-         * @description Whether a role is given for the whole platform or within one organisation.
+         * @description Whether a role applies to the whole platform or to one organization.
          * @enum {string}
          */
         RoleScope: "platform" | "organization";
         /**
-         * @description What a node does in the cluster.
+         * @description A node's role in the cluster.
          * @enum {string}
          */
         RoleView: "leader" | "follower" | "candidate" | "learner" | "down";
@@ -4940,21 +4962,22 @@ export interface components {
             claim_key?: string | null;
             /** @description The value that `claim_key` must have. */
             claim_value?: string | null;
-            /** @description Whether a matching device is admitted or refused. */
+            /** @description Whether a matching device is allowed or denied. */
             effect?: components["schemas"]["RuleEffect"];
-            /** @description Limits the rule to the proofs of one provider. */
+            /** @description Limits the rule to credentials from one provider. */
             idp_id?: string | null;
-            /** @description What the rule is for; at most 256 bytes. */
+            /** @description The purpose of the rule; at most 256 bytes. */
             label?: string;
             /**
              * Format: int32
-             * @description The permissions of admitted devices: 1 relay, 2 emergency, 4 enrol others, 8 administer, added up.
+             * @description The permissions of admitted devices, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
+             *     (administer).
              */
             permissions?: number;
             /**
              * Format: int32
-             * @description The rule's rank: lower numbers are tried first, and at equal numbers denying rules. Default:
-             *     100.
+             * @description The rule's priority. Lower numbers are evaluated first; at equal priority, deny rules come first.
+             *     Default: 100.
              */
             priority?: number | null;
             tier?: components["schemas"]["TierName"] | null;
@@ -4962,36 +4985,36 @@ export interface components {
         };
         /** @description A condition on claims: one of `all`, `any` and `not`, or `claim` with one test. */
         RuleCondition: {
-            /** @description Holds if each of these conditions does. */
+            /** @description True if all of these conditions are true. */
             all?: components["schemas"]["RuleCondition"][] | null;
-            /** @description Holds if at least one of these conditions does. */
+            /** @description True if at least one of these conditions is true. */
             any?: components["schemas"]["RuleCondition"][] | null;
             /**
              * Format: double
-             * @description The claim is this number or a greater one.
+             * @description The claim is greater than or equal to this number.
              */
             at_least?: number | null;
             /**
              * Format: double
-             * @description The claim is this number or a smaller one.
+             * @description The claim is less than or equal to this number.
              */
             at_most?: number | null;
             /** @description The claim to test, such as `realm_access.roles`. A list passes if one of its values does. */
             claim?: string | null;
-            /** @description The claim ends with this text. */
+            /** @description The claim ends with this string. */
             ends_with?: string | null;
-            /** @description The claim is this text, number or boolean. Case matters. */
+            /** @description The claim equals this string, number or boolean. Case-sensitive. */
             equals?: unknown;
             not?: components["schemas"]["RuleCondition"] | null;
             /** @description The claim is one of these values. */
             one_of?: unknown[] | null;
             /** @description The claim has any value. Only `true` is allowed. */
             present?: boolean | null;
-            /** @description The claim begins with this text. */
+            /** @description The claim starts with this string. */
             starts_with?: string | null;
         };
         /**
-         * @description What a rule does with a device whose proof matches.
+         * @description The effect of a rule on a device whose credential matches.
          * @enum {string}
          */
         RuleEffect: "allow" | "deny";
@@ -5002,7 +5025,7 @@ export interface components {
         RuleVerdict: "matches" | "no_match" | "claim_missing" | "other_formation" | "other_provider";
         /** @description A stored admission rule. */
         RuleView: components["schemas"]["StampView"] & {
-            /** @description The only formation that the rule applies to; null is all. */
+            /** @description The formation that the rule is limited to; null means all formations. */
             app_id?: string | null;
             /**
              * Format: int64
@@ -5013,60 +5036,60 @@ export interface components {
             claim_key?: string | null;
             /** @description The value that `claim_key` must have; null unless the condition is a single equality. */
             claim_value?: string | null;
-            /** @description Whether a matching device is admitted or refused. */
+            /** @description Whether a matching device is allowed or denied. */
             effect: components["schemas"]["RuleEffect"];
-            /** @description The only provider that the rule applies to; null is all. */
+            /** @description The provider that the rule is limited to; null means all providers. */
             idp_id?: string | null;
-            /** @description What the rule is for. */
+            /** @description The purpose of the rule. */
             label: string;
-            /** @description The organisation that owns the rule. */
+            /** @description The organization that owns the rule. */
             org_id: string;
             /**
              * Format: int32
-             * @description The permissions of admitted devices: 1 relay, 2 emergency, 4 enrol others, 8 administer,
-             *     added up.
+             * @description The permissions of admitted devices, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
+             *     (administer).
              */
             permissions: number;
             /**
              * Format: int32
-             * @description The rule's rank: lower numbers are tried first.
+             * @description The rule's priority. Lower numbers are evaluated first.
              */
             priority: number;
-            /** @description Names the rule in paths and in the audit log. */
+            /** @description Identifies the rule in paths and in the audit log. */
             rule_id: string;
-            /** @description The condition in words. */
+            /** @description A human-readable form of the condition. */
             summary: string;
             tier?: components["schemas"]["TierName"] | null;
-            /** @description The condition on the proof's claims. */
+            /** @description The condition on the credential's claims. */
             when: components["schemas"]["RuleCondition"];
         };
         /** @description The settings of a SAML 2.0 provider. */
         SamlSettings: {
-            /** @description The gateway's entity id at the provider. Left out, it is the address of the gateway's metadata. */
+            /** @description The gateway's entity ID at the provider. Default: the URL of the gateway's metadata. */
             entity_id?: string | null;
-            /** @description The attribute that lists a person's groups. */
+            /** @description The attribute that lists a user's groups. */
             groups_attribute?: string;
-            /** @description The provider's metadata: its entity id, its sign-in address and the certificates that it signs with. */
+            /** @description The provider's metadata, which contains its entity ID, sign-in URL and signing certificates. */
             metadata_xml: string;
-            /** @description The attribute that names a person. Left out, the `NameID` does. */
+            /** @description The attribute that provides a user's name. Default: the `NameID`. */
             name_attribute?: string | null;
         };
         /**
-         * @description How a user signs in at Kafka.
+         * @description The SASL mechanism for authenticating to Kafka.
          * @enum {string}
          */
         SaslMechanism: "PLAIN" | "SCRAM-SHA-256" | "SCRAM-SHA-512";
         /** @description A resource that matches a search. */
         SearchHit: {
-            /** @description The hit's formation, where it has one. */
+            /** @description The resource's formation, if it has one. */
             app_id?: string | null;
             /** @description The kind of resource that was found. */
             kind: components["schemas"]["HitKind"];
-            /** @description The hit's name, or its id where it has no name. */
+            /** @description The resource's name, or its ID if it has no name. */
             name: string;
-            /** @description The hit's organisation; null for a member of the cluster. */
+            /** @description The resource's organization; null for a cluster member. */
             org_id?: string | null;
-            /** @description The path of this API that shows or lists the resource. */
+            /** @description The API path that returns or lists the resource. */
             path: string;
         };
         /** @description A request to move a sink's cursor. */
@@ -5077,17 +5100,17 @@ export interface components {
              */
             to: components["schemas"]["SeekPosition"];
         };
-        /** @description A place in the journal. */
+        /** @description A position in the journal. */
         SeekPosition: "beginning" | "end" | "snapshot" | {
             /**
              * Format: int64
-             * @description The event of this sequence.
+             * @description The event with this sequence number.
              */
             sequence: number;
         } | {
             /**
              * Format: int64
-             * @description The journal's first event that was observed at this Unix time in ms or later.
+             * @description The first event in the journal that was observed at or after this Unix time in ms.
              */
             time_ms: number;
         };
@@ -5095,14 +5118,14 @@ export interface components {
         SessionView: components["schemas"]["HolderView"] & {
             /**
              * Format: int64
-             * @description Unix time in ms at which the credential ends, however much it is used.
+             * @description Unix time in ms at which the credential expires, regardless of activity.
              */
             expires_at?: number | null;
-            /** @description The caller's roles. A role without an organisation counts everywhere. */
+            /** @description The caller's roles. A role without an organization applies to all organizations. */
             grants: components["schemas"]["HeldGrantView"][];
             /**
              * Format: int64
-             * @description Unix time in ms at which the session ends unless it is used before; null without a session.
+             * @description Unix time in ms at which the session expires if it stays idle; null without a session.
              */
             idle_until?: number | null;
             /**
@@ -5110,45 +5133,45 @@ export interface components {
              * @description The current Unix time in ms, by this node's clock.
              */
             now: number;
-            /** @description The id of the caller's session; null if the request used no session. */
+            /** @description The ID of the caller's session; null if the request used no session. */
             session_id?: string | null;
         };
         /** @description Changes to the cluster's settings. Omitted fields keep their values. */
         SettingsPatch: {
             /**
              * Format: int64
-             * @description How long answers are kept for retries with the same `Idempotency-Key`, in ms: 60 000 to
-             *     86 400 000.
+             * @description How long responses are retained for retries with the same `Idempotency-Key`, in ms: 60,000 to
+             *     86,400,000.
              */
             idempotency_retention_ms?: number | null;
             /**
              * Format: int64
-             * @description How long delivered journal rows are kept, in ms; 0 drops rows as soon as all enabled sinks
+             * @description How long delivered journal rows are retained, in ms; 0 drops rows as soon as all enabled sinks
              *     have acknowledged them.
              */
             journal_retention_ms?: number | null;
             upgrade?: components["schemas"]["Who"] | null;
         };
-        /** @description Settings that all nodes share. */
+        /** @description Cluster-wide settings. */
         SettingsView: {
             /**
              * Format: int64
-             * @description How long answers are kept for retries with the same `Idempotency-Key`, in ms.
+             * @description How long responses are retained for retries with the same `Idempotency-Key`, in ms.
              */
             idempotency_retention_ms: number;
             /**
              * Format: int64
-             * @description How long delivered journal rows are kept, ms.
+             * @description How long delivered journal rows are retained, in ms.
              */
             journal_retention_ms: number;
             /**
-             * @description How an upgrade is finished: `auto` (the leader, when every member has run the newer build
-             *     for a while) or `manual` (`POST /cluster/upgrade`).
+             * @description How an upgrade is finished: `auto` (by the leader, once every member has run the newer build
+             *     for some time) or `manual` (with `POST /cluster/upgrade`).
              */
             upgrade: components["schemas"]["Who"];
             /**
              * Format: int32
-             * @description The cluster version, which decides the commands and features in use. Finishing an upgrade
+             * @description The cluster version, which determines the commands and features in use. Finishing an upgrade
              *     raises the version.
              */
             version: number;
@@ -5158,18 +5181,18 @@ export interface components {
             /** @description The provider's name on the sign-in page. */
             display_name: string;
             kind: components["schemas"]["ProviderKind"];
-            /** @description The URL at which a browser begins to sign in with this provider. */
+            /** @description The URL at which a browser starts signing in with this provider. */
             login_url: string;
-            /** @description The provider's name in sign-in routes: `ORG:ID`, or `ID` for a provider of the platform. */
+            /** @description The provider's name in sign-in routes: `ORG:ID`, or `ID` for a platform provider. */
             provider: string;
         };
         /** @description The providers that a sign-in page offers. */
         SignInMethods: {
             providers: components["schemas"]["SignInMethod"][];
         };
-        /** @description Which sessions a sign-out ends. */
+        /** @description Options for signing out. */
         SignOutBody: {
-            /** @description Ends all of the caller's sessions, not only the one that this request shows. */
+            /** @description Revokes all of the caller's sessions, not only the one used for this request. */
             everywhere?: boolean | null;
         };
         /**
@@ -5177,60 +5200,63 @@ export interface components {
          *     `certificate`.
          */
         SimulationBody: {
-            /** @description The formation that the device would enrol in. */
+            /** @description The formation that the device would enroll in. */
             app_id: string;
             /** @description A SAML response or assertion in base64. */
             assertion?: string | null;
             /** @description A client certificate as PEM, followed by its intermediates. */
             certificate?: string | null;
-            /** @description Claims to evaluate directly, without verifying a proof. */
+            /** @description Claims to evaluate directly, without verifying a credential. */
             claims?: {
                 [key: string]: unknown;
             } | null;
-            /** @description The provider of the proof. With plain claims and no provider, the rules of all providers apply. */
+            /** @description The provider that issued the credential. With `claims` and no provider, the rules of all providers apply. */
             idp_id?: string | null;
-            /** @description A token of an OpenID provider. */
+            /** @description A token issued by an OpenID provider. */
             token?: string | null;
         };
         /** @description The decision that the admission rules would make. */
         SimulationView: {
-            /** @description Whether the rules admit the device. Policy, quotas and an earlier use of the proof aren't considered. */
+            /**
+             * @description Whether the rules admit the device. The enrollment policy, quotas and earlier uses of the credential
+             *     are not considered.
+             */
             admitted: boolean;
-            /** @description The claims that the rules saw. */
+            /** @description The claims that the rules were evaluated against. */
             claims: {
                 [key: string]: unknown;
             };
-            /** @description The provider whose rules were tried. */
+            /** @description The provider whose rules were evaluated. */
             idp_id?: string | null;
-            /** @description The person or machine that the proof names. */
+            /** @description The user or machine that the credential identifies. */
             name?: string | null;
-            /** @description The decision in words. */
+            /** @description A human-readable explanation of the decision. */
             reason: string;
-            /** @description The rule that decides; null where none matches. */
+            /** @description The deciding rule; null if no rule matches. */
             rule_id?: string | null;
-            /** @description Every rule in the order of evaluation; none where the proof itself is refused. */
+            /** @description All rules in evaluation order; empty if the credential itself is rejected. */
             rules: components["schemas"]["TriedRule"][];
         };
         /** @description A new sink. */
         SinkBody: {
             /**
              * Format: int32
-             * @description An event becomes a dead letter after this many failed attempts. Default: after 16, provided
-             *     that other events got through.
+             * @description The number of failed attempts after which an event is dead-lettered. Default: 16, provided that
+             *     other events were delivered.
              */
             attempts_max?: number | null;
             credentials?: components["schemas"]["Credentials"] | null;
-            /** @description Selects the events that the sink gets. */
+            /** @description Selects the events that the sink receives. */
             filter?: components["schemas"]["Filter"];
-            /** @description What people call the sink: at most 128 bytes, unique in the organisation. Needs cluster version 7. */
+            /** @description A human-readable name: at most 128 bytes, unique in the organization. Requires cluster version 7. */
             name?: string | null;
             order?: components["schemas"]["OrderView"] | null;
             /** @description The kind of destination, with its settings. */
             sink_type: components["schemas"]["SinkType"];
-            /** @description Decides which event the sink gets first. */
+            /** @description The position at which delivery starts. */
             start?: components["schemas"]["Start"];
             /**
-             * @description Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. Default: true,
+             * @description Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Default: true
              *     since cluster version 8.
              */
             unwrap_value?: boolean | null;
@@ -5239,7 +5265,7 @@ export interface components {
         SinkFlow: {
             /**
              * Format: int64
-             * @description Every event up to this sequence is acknowledged.
+             * @description The sequence number up to which all events are acknowledged.
              */
             acknowledged: number;
             /**
@@ -5249,12 +5275,12 @@ export interface components {
             behind: number;
             /**
              * Format: int64
-             * @description The number of dead letters: events that the sink refused, and events that wait behind them.
+             * @description The number of dead letters: events that the sink rejected, and events queued after them.
              */
             dead_letters: number;
             /** @description The kind of sink: the key of its `sink_type`, such as `Webhook`. */
             kind: string;
-            /** @description The sink's name for people; null if it has none. */
+            /** @description The sink's display name; null if it has none. */
             name?: string | null;
             /** @description Whether the sink is delivering, or why it isn't. */
             state: components["schemas"]["SinkState"];
@@ -5263,18 +5289,21 @@ export interface components {
         SinkPatch: {
             /**
              * Format: int32
-             * @description An event becomes a dead letter after this many failed tries; 0 goes back to the default.
+             * @description The number of failed attempts after which an event is dead-lettered; 0 restores the default.
              */
             attempts_max?: number | null;
             credentials?: components["schemas"]["Credentials"] | null;
             /** @description Whether events are delivered. */
             enabled?: boolean | null;
             filter?: components["schemas"]["Filter"] | null;
-            /** @description A new name; an empty one removes the name. */
+            /** @description A new name; an empty string removes the name. */
             name?: string | null;
             order?: components["schemas"]["OrderView"] | null;
             sink_type?: components["schemas"]["SinkType"] | null;
-            /** @description Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. Needs cluster version 8. */
+            /**
+             * @description Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Requires
+             *     cluster version 8.
+             */
             unwrap_value?: boolean | null;
         };
         /**
@@ -5282,9 +5311,9 @@ export interface components {
          * @enum {string}
          */
         SinkState: "running" | "refusing" | "waiting" | "paused" | "suspended" | "off";
-        /** @description A sink's delivery state and backlog. The leader reports every two seconds. */
+        /** @description A sink's delivery state and backlog, as reported by the leader every two seconds. */
         SinkStatus: {
-            /** @description Why the gateway stopped the sink or keeps events aside, and what to do. */
+            /** @description Why the gateway stopped the sink or dead-lettered events, and what to do. */
             advice?: string | null;
             /**
              * Format: int64
@@ -5294,15 +5323,15 @@ export interface components {
             behind_events: number;
             /**
              * Format: int64
-             * @description The age in seconds of the oldest unacknowledged event that the journal holds.
+             * @description The age in seconds of the oldest unacknowledged event in the journal.
              */
             behind_seconds: number;
-            /** @description Whether the sink is getting current documents before returning to the journal. */
+            /** @description Whether the sink is receiving current documents before it resumes from the journal. */
             catching_up: boolean;
             /**
              * Format: int64
-             * @description The number of refused events and events that wait behind them. A successful redrive brings
-             *     the number to 0, even if the leader changes.
+             * @description The number of rejected events, plus the events queued after them. A successful redrive brings this
+             *     to 0, even if the leader changes.
              */
             dead_letters: number;
             /**
@@ -5312,37 +5341,37 @@ export interface components {
             documents_waiting: number;
             /**
              * Format: int64
-             * @description Unix time in ms of the next attempt, while the sink is waiting.
+             * @description Unix time in ms of the next attempt, while the sink is waiting to retry.
              */
             next_try_at?: number | null;
             /**
              * Format: int64
-             * @description Unix time in ms at which a waiting sink is switched off.
+             * @description Unix time in ms at which the sink will be disabled if retries keep failing.
              */
             off_at?: number | null;
-            /** @description The last answer of a failing or refusing destination. */
+            /** @description The last response from a destination that is failing or rejecting events. */
             reason?: string | null;
             /**
              * Format: int64
-             * @description The number of dead letters that wait for an operator's decision.
+             * @description The number of dead letters that need an operator's decision.
              */
             refused_letters: number;
             /**
              * Format: int64
-             * @description Unix time in ms since which the sink is in this state; null for a pause from before cluster version 6.
+             * @description Unix time in ms at which the sink entered this state; null for a pause from before cluster version 6.
              */
             since?: number | null;
-            /** @description The id of the sink that this status describes. */
+            /** @description The sink's ID. */
             sink_id: string;
             /** @description Whether the sink is delivering, or why it isn't. */
             state: components["schemas"]["SinkState"];
             /**
              * Format: int32
-             * @description The HTTP status of the last failure, where there was one.
+             * @description The HTTP status of the last failure, if there was one.
              */
             status?: number | null;
         };
-        /** @description Where a sink's events go, and how. */
+        /** @description The type of a sink and its destination settings. */
         SinkType: {
             Nats: components["schemas"]["NatsSink"];
         } | {
@@ -5356,11 +5385,11 @@ export interface components {
         } | {
             Postgres: components["schemas"]["PostgresSink"];
         };
-        /** @description A destination of an organisation's events. Credentials are never shown. */
+        /** @description A sink: a destination for an organization's events. Credentials are never returned. */
         SinkView: {
             /**
              * Format: int32
-             * @description An event becomes a dead letter after this many failed attempts; absent if the default
+             * @description The number of failed attempts after which an event is dead-lettered; absent if the default
              *     applies.
              */
             attempts_max?: number | null;
@@ -5370,7 +5399,7 @@ export interface components {
              *     version 7.
              */
             changed_at?: number | null;
-            /** @description The principal that wrote this revision; null for one from before cluster version 7. */
+            /** @description The principal that wrote this revision; null for a revision from before cluster version 7. */
             changed_by?: string | null;
             /**
              * Format: int64
@@ -5379,36 +5408,36 @@ export interface components {
             created_at: number;
             /** @description Whether events are delivered. The journal doesn't retain events for a disabled sink. */
             enabled: boolean;
-            /** @description Selects the events that the sink gets. */
+            /** @description Selects the events that the sink receives. */
             filter: components["schemas"]["Filter"];
-            /** @description The sink's name for people; null if it has none. */
+            /** @description The sink's human-readable name; null if it has none. */
             name?: string | null;
-            /** @description Whether a document's later events wait behind an event that the sink refused. */
+            /** @description Whether an event that the sink rejected blocks later events of the same document. */
             order: components["schemas"]["OrderView"];
-            /** @description The organisation whose events the sink gets. */
+            /** @description The organization whose events the sink receives. */
             org_id: string;
             /**
              * Format: int64
              * @description The sink's revision, also sent as `ETag`, for `If-Match`.
              */
             revision: number;
-            /** @description The signing secret that the gateway made: in the answer to the creation only. */
+            /** @description The signing secret that the gateway generated. Returned only when the sink is created. */
             signing_secret?: string | null;
-            /** @description The sink's id, generated by the gateway. */
+            /** @description The sink's ID, generated by the gateway. */
             sink_id: string;
             /** @description The kind of destination, with its settings. */
             sink_type: components["schemas"]["SinkType"];
-            /** @description Whether events show the JSON inside peat-node's `{"value": "<JSON text>"}`. */
+            /** @description Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. */
             unwrap_value: boolean;
         };
-        /** @description The last change of a record. */
+        /** @description The last change to a record. */
         StampView: {
             /**
              * Format: int64
              * @description Unix time of the change, in ms.
              */
             changed_at: number;
-            /** @description The principal that asked for the change. */
+            /** @description The principal that requested the change. */
             changed_by: string;
             /**
              * Format: int64
@@ -5417,12 +5446,12 @@ export interface components {
             revision: number;
         };
         /**
-         * @description Where a new sink begins.
+         * @description The position at which a new sink starts.
          * @enum {string}
          */
         Start: "now" | "earliest" | "snapshot";
         /**
-         * @description Whether a dead letter waits for an operator or is due for delivery.
+         * @description Whether a dead letter is waiting for an operator or is due for delivery.
          * @enum {string}
          */
         StateView: "refused" | "due";
@@ -5431,20 +5460,20 @@ export interface components {
          * @enum {string}
          */
         Status: "active" | "suspended";
-        /** @description Whether a node may be stopped, and why. Holds for one node at a time. */
+        /** @description Whether a node can be stopped safely, and why. Assumes that only one node is stopped at a time. */
         StopAdvice: {
-            /** @description The reason for the verdict, in a sentence. */
+            /** @description A human-readable reason for the verdict. */
             reason: string;
-            /** @description Whether the node may be stopped now. */
+            /** @description Whether the node can be stopped now. */
             verdict: components["schemas"]["StopVerdict"];
         };
         /**
-         * @description Whether a node may be stopped.
+         * @description Whether a node can be stopped safely.
          * @enum {string}
          */
         StopVerdict: "may_stop" | "hand_on_first" | "must_stay" | "stopped";
         /**
-         * @description Whether a name is a person's or a group's.
+         * @description Whether the subject is a user or a group.
          * @enum {string}
          */
         SubjectKind: "person" | "group";
@@ -5452,7 +5481,7 @@ export interface components {
         SummaryView: {
             /**
              * Format: int64
-             * @description The document's stored size in bytes, history included.
+             * @description The document's stored size in bytes, including history.
              */
             bytes: number;
             /** @description Whether the document is deleted. */
@@ -5463,7 +5492,7 @@ export interface components {
             doc_id: string;
             /**
              * Format: int64
-             * @description The position of the document's newest event in the document's own order.
+             * @description The per-document sequence number of the document's newest event.
              */
             document_sequence: number;
             /**
@@ -5476,63 +5505,61 @@ export interface components {
         TerminalBody: {
             /**
              * Format: int32
-             * @description The port of 127.0.0.1 to which the browser is to bring the provider's answer.
+             * @description The port on 127.0.0.1 to which the browser is redirected with the provider's response.
              */
             port: number;
         };
-        /** @description A sign-in that a program has begun, and that the person continues in a browser. */
+        /** @description A sign-in that a program has started and that the user continues in a browser. */
         TerminalSignIn: {
-            /** @description The provider's answer has this value in `state` or `RelayState`. */
+            /** @description The value that the provider's response carries in `state` or `RelayState`. */
             state: string;
-            /** @description A secret that redeems the answer within ten minutes. */
+            /** @description A secret for redeeming the provider's response. Valid for ten minutes. */
             ticket: string;
-            /** @description The provider's page to open. */
+            /** @description The provider URL to open in the browser. */
             url: string;
         };
         /**
-         * @description Where in the hierarchy a mesh node stands.
+         * @description A device's tier in the mesh hierarchy.
          * @enum {string}
          */
         TierName: "Authority" | "Infrastructure" | "Endpoint" | "Edge";
-        /** @description A new enrolment token. */
+        /** @description A new enrollment token. */
         TokenBody: {
-            /** @description The formation that the token lets devices into. */
+            /** @description The formation that the token admits devices to. */
             app_id: string;
             /**
              * Format: int64
-             * @description The lifetime in ms of the certificates that the token gives. Default: the formation's
-             *     setting.
+             * @description The lifetime in ms of the certificates issued with the token. Default: the formation's setting.
              */
             certificate_validity_ms?: number | null;
             /**
              * Format: int64
-             * @description Unix time in ms at which the token expires. Left out, null or 0 means never.
+             * @description Unix time in ms at which the token expires. If omitted, null or 0, the token never expires.
              */
             expires_at?: number | null;
-            /** @description A text by which operators recognise the token; 1 to 256 bytes. */
+            /** @description A label that helps operators recognize the token; 1 to 256 bytes. */
             label: string;
             /**
              * Format: int32
-             * @description How many devices the token may enrol; any number if left out.
+             * @description The maximum number of devices that can enroll with the token. Default: unlimited.
              */
             max_uses?: number | null;
             /**
              * Format: int32
-             * @description The permissions of the certificates that the token gives: 1 relay, 2 emergency, 4 enrol
-             *     others, 8 administer, added up.
+             * @description The permissions of the certificates issued with the token, as a sum of 1 (relay), 2 (emergency),
+             *     4 (enroll others) and 8 (administer).
              */
             permissions?: number;
-            /** @description The tier of the certificates that the token gives. */
+            /** @description The tier of the certificates issued with the token. */
             tier?: components["schemas"]["TierName"];
         };
-        /** @description An enrolment token. */
+        /** @description An enrollment token. */
         TokenView: components["schemas"]["Rights"] & {
             /** @description The formation that the token admits devices to. */
             app_id: string;
             /**
              * Format: int64
-             * @description The lifetime in ms of the certificates that the token gives; null means the formation's
-             *     setting.
+             * @description The lifetime in ms of the certificates issued with the token; null means the formation's setting.
              */
             certificate_validity_ms?: number | null;
             /**
@@ -5540,93 +5567,93 @@ export interface components {
              * @description Unix time in ms at which the token was created.
              */
             created_at: number;
-            /** @description The principal that made the token. */
+            /** @description The principal that created the token. */
             created_by: string;
             /**
              * Format: int64
-             * @description Unix time in ms from which the token isn't honoured any more; null is never.
+             * @description Unix time in ms at which the token expires; null if it never does.
              */
             expires_at?: number | null;
-            /** @description A text by which operators recognise the token. */
+            /** @description A label that helps operators recognize the token. */
             label: string;
             /**
              * Format: int32
-             * @description How many devices the token may enrol; null means any number.
+             * @description The maximum number of devices that can enroll with the token; null means unlimited.
              */
             max_uses?: number | null;
-            /** @description The organisation that owns the token. */
+            /** @description The organization that owns the token. */
             org_id: string;
             /** @description Whether the token was revoked. */
             revoked: boolean;
             /**
-             * @description The secret with which a device enrols. Present only in the answer to the creation, and not
-             *     in the answer to a retry.
+             * @description The secret that a device uses to enroll. Returned only when the token is created, and omitted
+             *     from the response to a retry.
              */
             token?: string | null;
-            /** @description The token's public id, which admits nobody. */
+            /** @description The token's public ID, which can't be used to enroll. */
             token_id: string;
             /**
              * Format: int32
-             * @description How many devices the token has enrolled.
+             * @description The number of devices that have enrolled with the token.
              */
             uses: number;
         };
-        /** @description The target of a transfer of leadership. */
+        /** @description The target of a leadership transfer. */
         Transfer: {
             /**
-             * @description The id of the voter that is to lead. Default: the voter whose log is closest to the
+             * @description The ID of the voter to transfer leadership to. Default: the voter whose log is closest to the
              *     leader's.
              */
             to?: string | null;
         };
-        /** @description One rule's part in a simulation. */
+        /** @description The result of one rule in a simulation. */
         TriedRule: {
             /** @description Whether this is the first rule that matches. */
             decides: boolean;
             /** @description The tested claims that are missing or can't be compared. */
             missing_claims: string[];
-            /** @description The rule as it is stored. */
+            /** @description The stored rule. */
             rule: components["schemas"]["RuleView"];
             /** @description Whether the rule matches the claims, or why it doesn't. */
             verdict: components["schemas"]["RuleVerdict"];
         };
-        /** @description An organisation's two-person rule: whether dangerous acts need a second person's approval. */
+        /** @description An organization's two-person rule: whether dangerous actions require a second person's approval. */
         TwoPersonRule: {
-            /** @description Whether deleting the organisation, showing mesh credentials and ejecting a mesh node take two people. */
+            /** @description Whether deleting the organization, exporting mesh credentials and ejecting a device require approval. */
             enabled: boolean;
         };
-        /** @description An order to finish an upgrade, with the lost members that needn't answer. */
+        /** @description A request to finish an upgrade, with the members that are not required to respond. */
         UpgradeOrder: {
             /**
-             * @description Ids of members that are down: lost for good, or sure to come back with a newer build.
+             * @description IDs of members that are down and are either permanently lost or certain to return with a newer build.
              * @default []
              */
             without?: string[];
         };
-        /** @description An upgrade that isn't finished: a member's build supports a newer version than the cluster has. */
+        /** @description A pending upgrade: a member's build supports a newer version than the current cluster version. */
         UpgradeView: {
             /**
              * Format: int64
-             * @description Milliseconds until the leader finishes the upgrade by itself, if nothing gets in the way;
-             *     null where it won't.
+             * @description Milliseconds until the leader finishes the upgrade automatically, provided that nothing blocks it;
+             *     null if the leader won't finish it.
              */
             automatic_in_ms?: number | null;
             /**
-             * @description A sentence for each member that blocks the upgrade, with what to do; empty where the upgrade
+             * @description One sentence for each member that blocks the upgrade, with what to do; empty if the upgrade
              *     can be finished now.
              */
             held_back_by: string[];
             /**
              * Format: int32
-             * @description The cluster version that the upgrade leads to.
+             * @description The target cluster version.
              */
             to: number;
         };
-        /** @description An organisation's usage of its quotas. */
+        /** @description An organization's quota usage. */
         Usage: {
             /** @description The formations that the caller may read. */
             by_formation: components["schemas"]["FormationUsage"][];
-            /** @description Enrolments of the last hour, against the quota `max_enrollments_per_hour`. */
+            /** @description Enrollments in the last hour, against the quota `max_enrollments_per_hour`. */
             enrollments_last_hour: components["schemas"]["QuotaUse"];
             /** @description Existing formations, against the quota `max_formations`. */
             formations: components["schemas"]["QuotaUse"];
@@ -5636,21 +5663,21 @@ export interface components {
             sinks: components["schemas"]["QuotaUse"];
         };
         /**
-         * @description Whom a provider vouches for.
+         * @description What a provider authenticates.
          * @enum {string}
          */
         UsedFor: "people" | "devices";
-        /** @description A node's uptime, disk space, clock offset and certificate expiries. */
+        /** @description A node's uptime, disk space, clock offset and certificate expiry times. */
         Vitals: {
             /**
              * Format: int64
-             * @description Unix time in ms at which the HTTP API's certificate expires; null without one.
+             * @description Unix time in ms at which the HTTP API's TLS certificate expires; null if it has none.
              */
             api_certificate_expires_at?: number | null;
             /**
              * Format: int64
-             * @description How far the node's clock is ahead of the voters' median, in ms; null until a majority has
-             *     reported its time.
+             * @description How far the node's clock is ahead of the voters' median, in ms; null until a quorum has reported
+             *     clock readings.
              */
             clock_offset_ms?: number | null;
             /**
@@ -5665,7 +5692,7 @@ export interface components {
             disk_total_bytes: number;
             /**
              * Format: int64
-             * @description Unix time in ms at which the certificate for other nodes expires; null without one.
+             * @description Unix time in ms at which the node's peer TLS certificate expires; null if it has none.
              */
             peer_certificate_expires_at?: number | null;
             /** @description The hash of the UI that the node serves. */
@@ -5676,15 +5703,15 @@ export interface components {
              */
             uptime_ms: number;
         };
-        /** @description The identity whose proof admitted a device, and the admission rule that matched. */
+        /** @description The identity whose credential admitted a device, and the admission rule that matched. */
         VoucherView: {
-            /** @description The provider that made the proof. */
+            /** @description The identity provider that issued the credential. */
             idp_id: string;
-            /** @description The kind of proof: `oidc`, `saml` or `certificate`. */
+            /** @description The credential type: `oidc`, `saml` or `certificate`. */
             method: string;
-            /** @description The person or machine that the proof named. */
+            /** @description The user or machine that the credential identifies. */
             name: string;
-            /** @description Identifies the proof without revealing it: 64 hexadecimal digits. */
+            /** @description A hash that identifies the credential without revealing it: 64 hexadecimal digits. */
             proof_hash: string;
             /** @description The rule that admitted the device; it may have changed since. */
             rule_id: string;
@@ -5693,14 +5720,14 @@ export interface components {
         WatchHello: {
             /** @description The build that the node runs. */
             build: string;
-            /** @description The cluster's id; null until the node belongs to one. */
+            /** @description The cluster's ID; null until the node belongs to one. */
             cluster?: string | null;
             /**
              * Format: int64
              * @description The log index that the node has applied. The stream reports every later change.
              */
             index: number;
-            /** @description The name of the node that answers. */
+            /** @description The name of the responding node. */
             node: string;
             /**
              * Format: int64
@@ -5716,21 +5743,22 @@ export interface components {
             version: number;
         };
         /**
-         * @description How a webhook's events are written.
+         * @description The payload format of a webhook.
          * @enum {string}
          */
         WebhookFormat: "plain" | "cloudevents" | "cloudevents_binary";
-        /** @description HTTP POST, signed as Standard Webhooks 1.0.0 says. */
+        /** @description Sends events by HTTP POST, signed according to Standard Webhooks 1.0.0. */
         WebhookSink: {
             /**
              * Format: int64
-             * @description Makes each body a JSON array of at most this many events: 1 to 1000. No event waits for a batch to fill.
+             * @description Enables batching: each request body is a JSON array of at most this many events (1 to 1000). Events are
+             *     never delayed to fill a batch.
              */
             batch_max?: number | null;
             format?: components["schemas"]["WebhookFormat"] | null;
             /**
              * Format: int64
-             * @description Most requests under way: 1 to 256; by default 16, and 4 with batches.
+             * @description Maximum number of in-flight requests (1 to 256). Defaults to 16, or 4 with batching.
              */
             requests_max?: number | null;
             /** @description Absolute `http` or `https` URL. */
@@ -5753,23 +5781,23 @@ export interface operations {
     list_bindings: {
         parameters: {
             query?: {
-                /** @description Only records of this organisation. Default: all that the caller may read. */
+                /** @description Only records of this organization. Default: all that the caller can read. */
                 org_id?: string;
                 /** @description The maximum number of items on a page: 1 to 1000. */
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -5777,16 +5805,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -5794,21 +5822,21 @@ export interface operations {
                     "application/json": components["schemas"]["BindingView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -5821,15 +5849,15 @@ export interface operations {
     create_binding: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -5841,14 +5869,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -5856,16 +5884,16 @@ export interface operations {
                     "application/json": components["schemas"]["BindingView"];
                 };
             };
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -5873,14 +5901,14 @@ export interface operations {
                     "application/json": components["schemas"]["BindingView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -5893,46 +5921,46 @@ export interface operations {
     delete_binding: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The role binding */
+                /** @description The role binding ID */
                 binding_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -5945,15 +5973,15 @@ export interface operations {
     check_access: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -5965,14 +5993,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -5980,14 +6008,14 @@ export interface operations {
                     "application/json": components["schemas"]["AccessVerdict"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6000,17 +6028,17 @@ export interface operations {
     list_providers_of_platform: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -6018,14 +6046,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6033,21 +6061,21 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6060,15 +6088,15 @@ export interface operations {
     create_provider_of_platform: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -6080,16 +6108,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6097,14 +6125,14 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6117,35 +6145,35 @@ export interface operations {
     get_provider_of_platform: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The identity provider's id */
+                /** @description The identity provider ID */
                 idp_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6153,21 +6181,21 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6180,46 +6208,46 @@ export interface operations {
     delete_provider_of_platform: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The identity provider's id */
+                /** @description The identity provider ID */
                 idp_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6232,21 +6260,21 @@ export interface operations {
     update_provider_of_platform: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The identity provider's id */
+                /** @description The identity provider ID */
                 idp_id: string;
             };
             cookie?: never;
@@ -6257,14 +6285,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6272,14 +6300,14 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6292,33 +6320,33 @@ export interface operations {
     check_provider_of_platform: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The identity provider's id */
+                /** @description The identity provider ID */
                 idp_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6326,14 +6354,14 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderCheckView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6346,17 +6374,17 @@ export interface operations {
     list_roles: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -6364,14 +6392,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6379,21 +6407,21 @@ export interface operations {
                     "application/json": components["schemas"]["AccessRoleView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6406,25 +6434,25 @@ export interface operations {
     list_sessions: {
         parameters: {
             query?: {
-                /** @description Lists the caller's own sessions, for which no role is needed. */
+                /** @description Lists the caller's own sessions, which requires no role. */
                 mine?: boolean;
-                /** @description Only records of this organisation. Default: all that the caller may read. */
+                /** @description Only records of this organization. Default: all that the caller can read. */
                 org_id?: string;
                 /** @description The maximum number of items on a page: 1 to 1000. */
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -6432,16 +6460,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6449,21 +6477,21 @@ export interface operations {
                     "application/json": components["schemas"]["OpenSessionView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6476,46 +6504,46 @@ export interface operations {
     end_session: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The session's id; not its cookie */
+                /** @description The session ID (not the cookie) */
                 session_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6528,23 +6556,23 @@ export interface operations {
     list_api_tokens: {
         parameters: {
             query?: {
-                /** @description Only records of this organisation. Default: all that the caller may read. */
+                /** @description Only records of this organization. Default: all that the caller can read. */
                 org_id?: string;
                 /** @description The maximum number of items on a page: 1 to 1000. */
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -6552,16 +6580,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6569,21 +6597,21 @@ export interface operations {
                     "application/json": components["schemas"]["ApiTokenView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6596,15 +6624,15 @@ export interface operations {
     create_api_token: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -6616,16 +6644,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6633,14 +6661,14 @@ export interface operations {
                     "application/json": components["schemas"]["ApiTokenView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6653,46 +6681,46 @@ export interface operations {
     delete_api_token: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The API token's id; not its secret */
+                /** @description The API token ID (not the secret) */
                 api_token_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6705,19 +6733,19 @@ export interface operations {
     rotate_api_token: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The API token's id; not its secret */
+                /** @description The API token ID (not the secret) */
                 api_token_id: string;
             };
             cookie?: never;
@@ -6728,14 +6756,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6743,14 +6771,14 @@ export interface operations {
                     "application/json": components["schemas"]["ApiTokenView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6763,11 +6791,11 @@ export interface operations {
     list_all_certificates: {
         parameters: {
             query?: {
-                /** @description Only formations of this organisation. */
+                /** @description Only formations of this organization. */
                 org_id?: string;
-                /** @description Only formations of this id. */
+                /** @description Only formations with this ID. */
                 app_id?: string;
-                /** @description Only devices whose node id begins with this text. */
+                /** @description Only devices whose node ID begins with this text. */
                 name?: string;
                 /** @description Only valid certificates that expire within this many ms. */
                 expiring_within_ms?: number;
@@ -6775,17 +6803,17 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -6793,16 +6821,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6810,21 +6838,21 @@ export interface operations {
                     "application/json": components["schemas"]["DeviceView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6837,17 +6865,17 @@ export interface operations {
     get_cluster: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -6855,14 +6883,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6870,21 +6898,21 @@ export interface operations {
                     "application/json": components["schemas"]["ClusterView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6897,47 +6925,47 @@ export interface operations {
     get_cluster_audit: {
         parameters: {
             query?: {
-                /** @description Only entries about this formation, with its certificates, tokens and documents. */
+                /** @description Only entries about this formation, including its certificates, tokens and documents. */
                 app_id?: string;
-                /** @description Only entries whose principal's name contains this text, in any letter case. */
+                /** @description Only entries whose principal name contains this text (case-insensitive). */
                 actor?: string;
                 /** @description Only entries with one of these actions, separated by commas. */
                 action?: string;
                 /** @description Only entries about this target or a target below it, such as `certificate/acme/field`. */
                 target?: string;
-                /** @description Only entries with this result: `done`, a refusal's code, or `refused` for every refusal. */
+                /** @description Only entries with this result: `done`, an error code, or `refused` for all rejected requests. */
                 result?: string;
                 /** @description Only entries of the request with this `x-request-id`. */
                 request_id?: string;
                 /**
-                 * @description Only entries whose target or details contain this text, in any letter case, or the entry
-                 *     with this hash.
+                 * @description Only entries whose target or details contain this text (case-insensitive), or the entry with
+                 *     this hash.
                  */
                 text?: string;
-                /** @description Only entries written at this Unix time in ms or later. */
+                /** @description Only entries written at or after this Unix time in ms. */
                 from?: number;
                 /** @description Only entries written before this Unix time in ms. */
                 until?: number;
-                /** @description Entries with numbers above this one. */
+                /** @description Only entries with a number greater than this. */
                 after?: number;
-                /** @description Entries with numbers below this one. */
+                /** @description Only entries with a number less than this. */
                 before?: number;
                 /**
-                 * @description The page size: 1 to 1000 entries. One request looks through 10 000 entries, so a short page
+                 * @description The page size: 1 to 1000 entries. One request scans at most 10,000 entries, so a short page
                  *     may still have a `Link` header.
                  */
                 limit?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -6945,16 +6973,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6962,21 +6990,21 @@ export interface operations {
                     "application/json": components["schemas"]["AuditEntryView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -6989,15 +7017,15 @@ export interface operations {
     sign_cluster_audit: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -7005,14 +7033,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7020,14 +7048,14 @@ export interface operations {
                     "application/json": components["schemas"]["AuditEntryView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7040,42 +7068,42 @@ export interface operations {
     count_cluster_audit: {
         parameters: {
             query?: {
-                /** @description Only entries about this formation, with its certificates, tokens and documents. */
+                /** @description Only entries about this formation, including its certificates, tokens and documents. */
                 app_id?: string;
-                /** @description Only entries whose principal's name contains this text, in any letter case. */
+                /** @description Only entries whose principal name contains this text (case-insensitive). */
                 actor?: string;
                 /** @description Only entries with one of these actions, separated by commas. */
                 action?: string;
                 /** @description Only entries about this target or a target below it, such as `certificate/acme/field`. */
                 target?: string;
-                /** @description Only entries with this result: `done`, a refusal's code, or `refused` for every refusal. */
+                /** @description Only entries with this result: `done`, an error code, or `refused` for all rejected requests. */
                 result?: string;
                 /** @description Only entries of the request with this `x-request-id`. */
                 request_id?: string;
                 /**
-                 * @description Only entries whose target or details contain this text, in any letter case, or the entry
-                 *     with this hash.
+                 * @description Only entries whose target or details contain this text (case-insensitive), or the entry with
+                 *     this hash.
                  */
                 text?: string;
-                /** @description Only entries written at this Unix time in ms or later. */
+                /** @description Only entries written at or after this Unix time in ms. */
                 from?: number;
                 /** @description Only entries written before this Unix time in ms. */
                 until?: number;
-                /** @description Entries with numbers above this one. */
+                /** @description Only entries with a number greater than this. */
                 after?: number;
-                /** @description Entries with numbers below this one. */
+                /** @description Only entries with a number less than this. */
                 before?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -7083,14 +7111,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7098,21 +7126,21 @@ export interface operations {
                     "application/json": components["schemas"]["AuditCountView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7125,17 +7153,17 @@ export interface operations {
     get_cluster_audit_entry: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
@@ -7146,14 +7174,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7161,21 +7189,21 @@ export interface operations {
                     "application/json": components["schemas"]["AuditEntryView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7188,44 +7216,44 @@ export interface operations {
     export_cluster_audit: {
         parameters: {
             query?: {
-                /** @description Only entries about this formation, with its certificates, tokens and documents. */
+                /** @description Only entries about this formation, including its certificates, tokens and documents. */
                 app_id?: string;
-                /** @description Only entries whose principal's name contains this text, in any letter case. */
+                /** @description Only entries whose principal name contains this text (case-insensitive). */
                 actor?: string;
                 /** @description Only entries with one of these actions, separated by commas. */
                 action?: string;
                 /** @description Only entries about this target or a target below it, such as `certificate/acme/field`. */
                 target?: string;
-                /** @description Only entries with this result: `done`, a refusal's code, or `refused` for every refusal. */
+                /** @description Only entries with this result: `done`, an error code, or `refused` for all rejected requests. */
                 result?: string;
                 /** @description Only entries of the request with this `x-request-id`. */
                 request_id?: string;
                 /**
-                 * @description Only entries whose target or details contain this text, in any letter case, or the entry
-                 *     with this hash.
+                 * @description Only entries whose target or details contain this text (case-insensitive), or the entry with
+                 *     this hash.
                  */
                 text?: string;
-                /** @description Only entries written at this Unix time in ms or later. */
+                /** @description Only entries written at or after this Unix time in ms. */
                 from?: number;
                 /** @description Only entries written before this Unix time in ms. */
                 until?: number;
-                /** @description Entries with numbers above this one. */
+                /** @description Only entries with a number greater than this. */
                 after?: number;
-                /** @description Entries with numbers below this one. */
+                /** @description Only entries with a number less than this. */
                 before?: number;
                 /** @description The file format: `jsonl`, the default, can be verified; `csv` is for spreadsheets. */
                 format?: "jsonl" | "csv";
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -7233,14 +7261,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7249,14 +7277,14 @@ export interface operations {
                     "text/csv": string;
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7269,17 +7297,17 @@ export interface operations {
     get_cluster_audit_forwarding: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -7287,14 +7315,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7302,21 +7330,21 @@ export interface operations {
                     "application/json": components["schemas"]["ForwardingAnswer"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7329,15 +7357,15 @@ export interface operations {
     set_cluster_audit_forwarding: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -7349,14 +7377,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7364,14 +7392,14 @@ export interface operations {
                     "application/json": components["schemas"]["ForwardingAnswer"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7384,17 +7412,17 @@ export interface operations {
     end_cluster_audit_forwarding: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path?: never;
@@ -7402,25 +7430,25 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7433,17 +7461,17 @@ export interface operations {
     get_cluster_audit_status: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -7451,14 +7479,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7466,21 +7494,21 @@ export interface operations {
                     "application/json": components["schemas"]["ChainStatusView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7493,17 +7521,17 @@ export interface operations {
     verify_cluster_audit: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -7511,14 +7539,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7526,21 +7554,21 @@ export interface operations {
                     "application/json": components["schemas"]["ReportView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7553,17 +7581,17 @@ export interface operations {
     list_backups: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -7571,14 +7599,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7586,21 +7614,21 @@ export interface operations {
                     "application/json": components["schemas"]["MemberBackups"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7613,15 +7641,15 @@ export interface operations {
     back_up_now: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -7629,12 +7657,12 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Begun; a member is done when its `saving` is false */
+            /** @description Started; a member is done when its `saving` is false */
             202: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7642,14 +7670,14 @@ export interface operations {
                     "application/json": components["schemas"]["MemberBackups"][];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7662,15 +7690,15 @@ export interface operations {
     init_cluster: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -7678,25 +7706,25 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7709,15 +7737,15 @@ export interface operations {
     join_cluster: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -7729,25 +7757,25 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7760,17 +7788,17 @@ export interface operations {
     get_keys: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -7778,14 +7806,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7793,21 +7821,21 @@ export interface operations {
                     "application/json": components["schemas"]["KeysView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7820,17 +7848,17 @@ export interface operations {
     get_keys_in_use: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -7838,14 +7866,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7855,21 +7883,21 @@ export interface operations {
                     };
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7882,15 +7910,15 @@ export interface operations {
     rewrap_keys: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -7902,14 +7930,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7917,14 +7945,14 @@ export interface operations {
                     "application/json": components["schemas"]["RewrapView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7937,15 +7965,15 @@ export interface operations {
     rotate_keys: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -7957,14 +7985,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7972,14 +8000,14 @@ export interface operations {
                     "application/json": components["schemas"]["RewrapView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -7992,15 +8020,15 @@ export interface operations {
     add_member: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -8012,16 +8040,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8029,14 +8057,14 @@ export interface operations {
                     "application/json": components["schemas"]["MembershipChangedView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8049,17 +8077,17 @@ export interface operations {
     remove_member: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
@@ -8074,14 +8102,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8089,14 +8117,14 @@ export interface operations {
                     "application/json": components["schemas"]["MembershipChangedView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8109,15 +8137,15 @@ export interface operations {
     promote_member: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
@@ -8132,14 +8160,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8147,14 +8175,14 @@ export interface operations {
                     "application/json": components["schemas"]["MembershipChangedView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8167,15 +8195,15 @@ export interface operations {
     release_cluster: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -8183,25 +8211,25 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8214,17 +8242,17 @@ export interface operations {
     get_settings: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -8232,14 +8260,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8247,21 +8275,21 @@ export interface operations {
                     "application/json": components["schemas"]["SettingsView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8274,15 +8302,15 @@ export interface operations {
     update_settings: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -8294,14 +8322,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8309,14 +8337,14 @@ export interface operations {
                     "application/json": components["schemas"]["SettingsView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8329,17 +8357,17 @@ export interface operations {
     get_snapshot: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -8347,14 +8375,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8362,14 +8390,14 @@ export interface operations {
                     "application/octet-stream": number[];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8382,15 +8410,15 @@ export interface operations {
     transfer_leadership: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -8402,14 +8430,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8417,14 +8445,14 @@ export interface operations {
                     "application/json": components["schemas"]["MembershipChangedView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8437,15 +8465,15 @@ export interface operations {
     finish_upgrade: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -8457,14 +8485,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8472,14 +8500,14 @@ export interface operations {
                     "application/json": components["schemas"]["RaisedView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8492,17 +8520,17 @@ export interface operations {
     list_vitals: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -8510,14 +8538,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8525,21 +8553,21 @@ export interface operations {
                     "application/json": components["schemas"]["MemberVitals"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8552,25 +8580,25 @@ export interface operations {
     list_completeness: {
         parameters: {
             query?: {
-                /** @description Only formations of this organisation. */
+                /** @description Only formations of this organization. */
                 org_id?: string;
-                /** @description Only formations of this id. */
+                /** @description Only formations with this ID. */
                 app_id?: string;
                 /** @description The maximum number of items on a page: 1 to 1000. */
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -8578,16 +8606,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8595,21 +8623,21 @@ export interface operations {
                     "application/json": components["schemas"]["FormationCompleteness"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8622,9 +8650,9 @@ export interface operations {
     list_all_enrollments: {
         parameters: {
             query?: {
-                /** @description Only formations of this organisation. */
+                /** @description Only formations of this organization. */
                 org_id?: string;
-                /** @description Only formations of this id. */
+                /** @description Only formations with this ID. */
                 app_id?: string;
                 /** @description Only requests in this state. */
                 state?: "waiting" | "denied";
@@ -8632,17 +8660,17 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -8650,16 +8678,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8667,21 +8695,21 @@ export interface operations {
                     "application/json": components["schemas"]["InboxEntry"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8694,21 +8722,21 @@ export interface operations {
     count_enrollments: {
         parameters: {
             query?: {
-                /** @description Only formations of this organisation. */
+                /** @description Only formations of this organization. */
                 org_id?: string;
-                /** @description Only formations of this id. */
+                /** @description Only formations with this ID. */
                 app_id?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -8716,14 +8744,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8731,21 +8759,21 @@ export interface operations {
                     "application/json": components["schemas"]["InboxCounts"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8758,15 +8786,15 @@ export interface operations {
     decide_enrollments: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -8778,14 +8806,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8793,14 +8821,14 @@ export interface operations {
                     "application/json": components["schemas"]["DecisionResult"][];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8813,25 +8841,25 @@ export interface operations {
     get_flow: {
         parameters: {
             query?: {
-                /** @description Only the flow of this organisation. */
+                /** @description Only the flow of this organization. */
                 org_id?: string;
-                /** @description Only points from this Unix time in ms on. */
+                /** @description Only data points at or after this Unix time in ms. */
                 since?: number;
                 /** @description The maximum number of items on a page: 1 to 1000. */
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -8839,16 +8867,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8856,21 +8884,21 @@ export interface operations {
                     "application/json": components["schemas"]["FlowSeries"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8889,14 +8917,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8904,21 +8932,21 @@ export interface operations {
                     "application/json": components["schemas"]["HealthView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8931,19 +8959,19 @@ export interface operations {
     list_jobs: {
         parameters: {
             query?: {
-                /** @description The organisation whose jobs are listed. Default: the cluster's own jobs. */
+                /** @description The organization whose jobs are listed. Default: the cluster's own jobs. */
                 org_id?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -8951,14 +8979,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8966,21 +8994,21 @@ export interface operations {
                     "application/json": components["schemas"]["JobView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -8993,15 +9021,15 @@ export interface operations {
     start_job: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -9013,16 +9041,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9030,14 +9058,14 @@ export interface operations {
                     "application/json": components["schemas"]["JobView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9050,35 +9078,35 @@ export interface operations {
     get_job: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The job: `acme.8412` */
+                /** @description The job ID, such as `acme.8412` */
                 job_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9086,21 +9114,21 @@ export interface operations {
                     "application/json": components["schemas"]["JobView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9113,33 +9141,33 @@ export interface operations {
     cancel_job: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The job: `acme.8412` */
+                /** @description The job ID, such as `acme.8412` */
                 job_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9147,14 +9175,14 @@ export interface operations {
                     "application/json": components["schemas"]["JobView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9173,14 +9201,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9188,21 +9216,21 @@ export interface operations {
                     "application/json": components["schemas"]["HealthView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9221,14 +9249,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9236,14 +9264,14 @@ export interface operations {
                     "text/plain": string;
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9262,14 +9290,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9277,21 +9305,21 @@ export interface operations {
                     "application/json": Record<string, never>;
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9308,17 +9336,17 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -9326,16 +9354,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9343,21 +9371,21 @@ export interface operations {
                     "application/json": components["schemas"]["OrganizationView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9370,15 +9398,15 @@ export interface operations {
     create_organization: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -9390,16 +9418,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9407,14 +9435,14 @@ export interface operations {
                     "application/json": components["schemas"]["OrganizationView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9427,35 +9455,35 @@ export interface operations {
     get_organization: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9463,21 +9491,21 @@ export interface operations {
                     "application/json": components["schemas"]["OrganizationView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9490,23 +9518,23 @@ export interface operations {
     delete_organization: {
         parameters: {
             query?: {
-                /** @description Deletes nothing, and answers 200 with what would be removed. */
+                /** @description Returns 200 with what would be removed, without deleting anything. */
                 dry_run?: boolean;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -9518,9 +9546,9 @@ export interface operations {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9528,25 +9556,25 @@ export interface operations {
                     "application/json": components["schemas"]["DeletionPreview"];
                 };
             };
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9559,21 +9587,21 @@ export interface operations {
     update_organization: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -9584,14 +9612,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9599,14 +9627,14 @@ export interface operations {
                     "application/json": components["schemas"]["OrganizationView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9619,35 +9647,35 @@ export interface operations {
     list_approvals: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9655,21 +9683,21 @@ export interface operations {
                     "application/json": components["schemas"]["ApprovalView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9682,19 +9710,19 @@ export interface operations {
     request_approval: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -9705,16 +9733,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9722,14 +9750,14 @@ export interface operations {
                     "application/json": components["schemas"]["ApprovalView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9742,48 +9770,48 @@ export interface operations {
     delete_approval: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The request for approval */
+                /** @description The approval request ID */
                 approval_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9796,37 +9824,37 @@ export interface operations {
     approve_act: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The request for approval */
+                /** @description The approval request ID */
                 approval_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9834,14 +9862,14 @@ export interface operations {
                     "application/json": components["schemas"]["ApprovalView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9854,67 +9882,67 @@ export interface operations {
     get_audit: {
         parameters: {
             query?: {
-                /** @description Only entries about this formation, with its certificates, tokens and documents. */
+                /** @description Only entries about this formation, including its certificates, tokens and documents. */
                 app_id?: string;
-                /** @description Only entries whose principal's name contains this text, in any letter case. */
+                /** @description Only entries whose principal name contains this text (case-insensitive). */
                 actor?: string;
                 /** @description Only entries with one of these actions, separated by commas. */
                 action?: string;
                 /** @description Only entries about this target or a target below it, such as `certificate/acme/field`. */
                 target?: string;
-                /** @description Only entries with this result: `done`, a refusal's code, or `refused` for every refusal. */
+                /** @description Only entries with this result: `done`, an error code, or `refused` for all rejected requests. */
                 result?: string;
                 /** @description Only entries of the request with this `x-request-id`. */
                 request_id?: string;
                 /**
-                 * @description Only entries whose target or details contain this text, in any letter case, or the entry
-                 *     with this hash.
+                 * @description Only entries whose target or details contain this text (case-insensitive), or the entry with
+                 *     this hash.
                  */
                 text?: string;
-                /** @description Only entries written at this Unix time in ms or later. */
+                /** @description Only entries written at or after this Unix time in ms. */
                 from?: number;
                 /** @description Only entries written before this Unix time in ms. */
                 until?: number;
-                /** @description Entries with numbers above this one. */
+                /** @description Only entries with a number greater than this. */
                 after?: number;
-                /** @description Entries with numbers below this one. */
+                /** @description Only entries with a number less than this. */
                 before?: number;
                 /**
-                 * @description The page size: 1 to 1000 entries. One request looks through 10 000 entries, so a short page
+                 * @description The page size: 1 to 1000 entries. One request scans at most 10,000 entries, so a short page
                  *     may still have a `Link` header.
                  */
                 limit?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9922,21 +9950,21 @@ export interface operations {
                     "application/json": components["schemas"]["AuditEntryView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9949,33 +9977,33 @@ export interface operations {
     sign_audit: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -9983,14 +10011,14 @@ export interface operations {
                     "application/json": components["schemas"]["AuditEntryView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10003,60 +10031,60 @@ export interface operations {
     count_audit: {
         parameters: {
             query?: {
-                /** @description Only entries about this formation, with its certificates, tokens and documents. */
+                /** @description Only entries about this formation, including its certificates, tokens and documents. */
                 app_id?: string;
-                /** @description Only entries whose principal's name contains this text, in any letter case. */
+                /** @description Only entries whose principal name contains this text (case-insensitive). */
                 actor?: string;
                 /** @description Only entries with one of these actions, separated by commas. */
                 action?: string;
                 /** @description Only entries about this target or a target below it, such as `certificate/acme/field`. */
                 target?: string;
-                /** @description Only entries with this result: `done`, a refusal's code, or `refused` for every refusal. */
+                /** @description Only entries with this result: `done`, an error code, or `refused` for all rejected requests. */
                 result?: string;
                 /** @description Only entries of the request with this `x-request-id`. */
                 request_id?: string;
                 /**
-                 * @description Only entries whose target or details contain this text, in any letter case, or the entry
-                 *     with this hash.
+                 * @description Only entries whose target or details contain this text (case-insensitive), or the entry with
+                 *     this hash.
                  */
                 text?: string;
-                /** @description Only entries written at this Unix time in ms or later. */
+                /** @description Only entries written at or after this Unix time in ms. */
                 from?: number;
                 /** @description Only entries written before this Unix time in ms. */
                 until?: number;
-                /** @description Entries with numbers above this one. */
+                /** @description Only entries with a number greater than this. */
                 after?: number;
-                /** @description Entries with numbers below this one. */
+                /** @description Only entries with a number less than this. */
                 before?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10064,21 +10092,21 @@ export interface operations {
                     "application/json": components["schemas"]["AuditCountView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10091,21 +10119,21 @@ export interface operations {
     get_audit_entry: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
                 /** @description The entry's position in its audit chain */
                 number: string;
@@ -10114,14 +10142,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10129,21 +10157,21 @@ export interface operations {
                     "application/json": components["schemas"]["AuditEntryView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10156,62 +10184,62 @@ export interface operations {
     export_audit: {
         parameters: {
             query?: {
-                /** @description Only entries about this formation, with its certificates, tokens and documents. */
+                /** @description Only entries about this formation, including its certificates, tokens and documents. */
                 app_id?: string;
-                /** @description Only entries whose principal's name contains this text, in any letter case. */
+                /** @description Only entries whose principal name contains this text (case-insensitive). */
                 actor?: string;
                 /** @description Only entries with one of these actions, separated by commas. */
                 action?: string;
                 /** @description Only entries about this target or a target below it, such as `certificate/acme/field`. */
                 target?: string;
-                /** @description Only entries with this result: `done`, a refusal's code, or `refused` for every refusal. */
+                /** @description Only entries with this result: `done`, an error code, or `refused` for all rejected requests. */
                 result?: string;
                 /** @description Only entries of the request with this `x-request-id`. */
                 request_id?: string;
                 /**
-                 * @description Only entries whose target or details contain this text, in any letter case, or the entry
-                 *     with this hash.
+                 * @description Only entries whose target or details contain this text (case-insensitive), or the entry with
+                 *     this hash.
                  */
                 text?: string;
-                /** @description Only entries written at this Unix time in ms or later. */
+                /** @description Only entries written at or after this Unix time in ms. */
                 from?: number;
                 /** @description Only entries written before this Unix time in ms. */
                 until?: number;
-                /** @description Entries with numbers above this one. */
+                /** @description Only entries with a number greater than this. */
                 after?: number;
-                /** @description Entries with numbers below this one. */
+                /** @description Only entries with a number less than this. */
                 before?: number;
                 /** @description The file format: `jsonl`, the default, can be verified; `csv` is for spreadsheets. */
                 format?: "jsonl" | "csv";
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10220,14 +10248,14 @@ export interface operations {
                     "text/csv": string;
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10240,35 +10268,35 @@ export interface operations {
     get_audit_forwarding: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10276,21 +10304,21 @@ export interface operations {
                     "application/json": components["schemas"]["ForwardingAnswer"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10303,21 +10331,21 @@ export interface operations {
     set_audit_forwarding: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -10328,14 +10356,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10343,14 +10371,14 @@ export interface operations {
                     "application/json": components["schemas"]["ForwardingAnswer"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10363,46 +10391,46 @@ export interface operations {
     end_audit_forwarding: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10415,67 +10443,67 @@ export interface operations {
     get_refused_devices: {
         parameters: {
             query?: {
-                /** @description Only entries about this formation, with its certificates, tokens and documents. */
+                /** @description Only entries about this formation, including its certificates, tokens and documents. */
                 app_id?: string;
-                /** @description Only entries whose principal's name contains this text, in any letter case. */
+                /** @description Only entries whose principal name contains this text (case-insensitive). */
                 actor?: string;
                 /** @description Only entries with one of these actions, separated by commas. */
                 action?: string;
                 /** @description Only entries about this target or a target below it, such as `certificate/acme/field`. */
                 target?: string;
-                /** @description Only entries with this result: `done`, a refusal's code, or `refused` for every refusal. */
+                /** @description Only entries with this result: `done`, an error code, or `refused` for all rejected requests. */
                 result?: string;
                 /** @description Only entries of the request with this `x-request-id`. */
                 request_id?: string;
                 /**
-                 * @description Only entries whose target or details contain this text, in any letter case, or the entry
-                 *     with this hash.
+                 * @description Only entries whose target or details contain this text (case-insensitive), or the entry with
+                 *     this hash.
                  */
                 text?: string;
-                /** @description Only entries written at this Unix time in ms or later. */
+                /** @description Only entries written at or after this Unix time in ms. */
                 from?: number;
                 /** @description Only entries written before this Unix time in ms. */
                 until?: number;
-                /** @description Entries with numbers above this one. */
+                /** @description Only entries with a number greater than this. */
                 after?: number;
-                /** @description Entries with numbers below this one. */
+                /** @description Only entries with a number less than this. */
                 before?: number;
                 /**
-                 * @description The page size: 1 to 1000 entries. One request looks through 10 000 entries, so a short page
+                 * @description The page size: 1 to 1000 entries. One request scans at most 10,000 entries, so a short page
                  *     may still have a `Link` header.
                  */
                 limit?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10483,21 +10511,21 @@ export interface operations {
                     "application/json": components["schemas"]["AuditEntryView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10510,35 +10538,35 @@ export interface operations {
     get_audit_status: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10546,21 +10574,21 @@ export interface operations {
                     "application/json": components["schemas"]["ChainStatusView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10573,35 +10601,35 @@ export interface operations {
     verify_audit: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10609,21 +10637,21 @@ export interface operations {
                     "application/json": components["schemas"]["ReportView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10640,37 +10668,37 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10678,21 +10706,21 @@ export interface operations {
                     "application/json": components["schemas"]["FormationView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10705,19 +10733,19 @@ export interface operations {
     create_formation: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -10728,16 +10756,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10745,14 +10773,14 @@ export interface operations {
                     "application/json": components["schemas"]["FormationView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10765,37 +10793,37 @@ export interface operations {
     get_formation: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10803,21 +10831,21 @@ export interface operations {
                     "application/json": components["schemas"]["FormationView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10830,25 +10858,25 @@ export interface operations {
     delete_formation: {
         parameters: {
             query?: {
-                /** @description Deletes nothing, and answers 200 with what would be removed. */
+                /** @description Returns 200 with what would be removed, without deleting anything. */
                 dry_run?: boolean;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
@@ -10860,9 +10888,9 @@ export interface operations {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10870,25 +10898,25 @@ export interface operations {
                     "application/json": components["schemas"]["DeletionPreview"];
                 };
             };
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10901,23 +10929,23 @@ export interface operations {
     update_formation: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
@@ -10928,14 +10956,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10943,14 +10971,14 @@ export interface operations {
                     "application/json": components["schemas"]["FormationView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -10963,45 +10991,45 @@ export interface operations {
     list_affected_devices: {
         parameters: {
             query?: {
-                /** @description Previews a change to this mesh access. */
+                /** @description Previews changing `mesh_access` to this value. */
                 mesh_access?: components["schemas"]["Access"];
                 /** @description Previews the revocation of this node ID. */
                 revoke?: string;
-                /** @description With `revoke`: a former key of the node ID. */
+                /** @description With `revoke`: a previous key of the node ID. */
                 public_key?: string;
                 /** @description With `revoke`: also revokes the certificates that the device signed. */
                 eject?: boolean;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11009,21 +11037,21 @@ export interface operations {
                     "application/json": components["schemas"]["AffectedDevice"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11041,43 +11069,43 @@ export interface operations {
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
                 /**
-                 * @description Only valid certificates that expire within this many ms, the soonest first. The answer is a
+                 * @description Only valid certificates that expire within this many ms, soonest first. The response is a
                  *     single page, and `cursor` is ignored.
                  */
                 expiring_within_ms?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11085,21 +11113,21 @@ export interface operations {
                     "application/json": components["schemas"]["CertificateView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11112,23 +11140,23 @@ export interface operations {
     issue_certificate: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
@@ -11139,16 +11167,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11156,14 +11184,14 @@ export interface operations {
                     "application/json": components["schemas"]["CertificateView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11176,39 +11204,39 @@ export interface operations {
     get_certificate: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
-                /** @description The mesh node's id, percent-encoded */
+                /** @description The device's node ID, percent-encoded */
                 node_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11216,21 +11244,21 @@ export interface operations {
                     "application/json": components["schemas"]["CertificateView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11243,39 +11271,39 @@ export interface operations {
     get_admission: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
-                /** @description The device's id in the mesh, percent-encoded */
+                /** @description The device's node ID, percent-encoded */
                 node_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11283,21 +11311,21 @@ export interface operations {
                     "application/json": components["schemas"]["DeviceAdmission"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11310,25 +11338,25 @@ export interface operations {
     revoke_certificate: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
-                /** @description The mesh node's id, percent-encoded */
+                /** @description The device's node ID, percent-encoded */
                 node_id: string;
             };
             cookie?: never;
@@ -11339,14 +11367,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11354,14 +11382,14 @@ export interface operations {
                     "application/json": components["schemas"]["RevokedView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11377,43 +11405,43 @@ export interface operations {
                 /** @description Only this collection: the part of the key before the first `:`. */
                 collection?: string;
                 /**
-                 * @description Only documents whose key begins with this text; with `collection`, whose id after the `:`
-                 *     does.
+                 * @description Only documents whose key starts with this text. With `collection`, the prefix applies to the ID
+                 *     after the `:`.
                  */
                 prefix?: string;
                 /** @description `true` selects only diverged documents, `false` only the others. */
                 diverged?: boolean;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11421,21 +11449,21 @@ export interface operations {
                     "application/json": components["schemas"]["DocumentCounts"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11448,37 +11476,37 @@ export interface operations {
     get_mesh_credentials: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11486,21 +11514,21 @@ export interface operations {
                     "application/json": components["schemas"]["CredentialsView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11513,23 +11541,23 @@ export interface operations {
     register_certificate: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
@@ -11540,16 +11568,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11557,14 +11585,14 @@ export interface operations {
                     "application/json": components["schemas"]["CertificateView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11579,9 +11607,9 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
@@ -11592,14 +11620,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11607,14 +11635,14 @@ export interface operations {
                     "application/json": components["schemas"]["DeviceCode"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11630,51 +11658,51 @@ export interface operations {
                 /** @description Only this collection: the part of the key before the first `:`. */
                 collection?: string;
                 /**
-                 * @description Only documents whose key begins with this text; with `collection`, whose id after the `:`
-                 *     does.
+                 * @description Only documents whose key starts with this text. With `collection`, the prefix applies to the ID
+                 *     after the `:`.
                  */
                 prefix?: string;
                 /** @description `true` selects only diverged documents, `false` only the others. */
                 diverged?: boolean;
-                /** @description The sort order: `key`, the default, or `newest` for the last changed document first. */
+                /** @description The sort order: `key` (the default), or `newest` for the most recently changed document first. */
                 order?: string;
                 /** @description The maximum number of items on a page: 1 to 1000. */
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11682,21 +11710,21 @@ export interface operations {
                     "application/json": components["schemas"]["SummaryView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11715,27 +11743,27 @@ export interface operations {
                  *     bytes in the field `data`, shown in base64.
                  */
                 form?: string;
-                /** @description Shows the document as it was after these changes: hashes, separated by commas. */
+                /** @description Returns the document as of these changes: a comma-separated list of change hashes. */
                 heads?: string;
                 /** @description Also lists each field with its type, its last change, and values that were written concurrently. */
                 fields?: boolean;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
                 /** @description The document's key, percent-encoded */
                 document_id: string;
@@ -11744,14 +11772,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11759,21 +11787,21 @@ export interface operations {
                     "application/json": components["schemas"]["DocumentView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11786,30 +11814,30 @@ export interface operations {
     list_document_changes: {
         parameters: {
             query?: {
-                /** @description Changes with numbers below this one. */
+                /** @description Only changes with a number less than this. */
                 before?: number;
                 /**
-                 * @description The page size: 1 to 1000 changes. A page of large changes ends early, and its `Link` header
-                 *     leads to the rest.
+                 * @description The page size: 1 to 1000 changes. A page of large changes may contain fewer; follow its `Link`
+                 *     header for the rest.
                  */
                 limit?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
                 /** @description The document's key, percent-encoded */
                 document_id: string;
@@ -11818,16 +11846,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11835,21 +11863,21 @@ export interface operations {
                     "application/json": components["schemas"]["DocumentChange"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11864,9 +11892,9 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
@@ -11877,14 +11905,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11892,12 +11920,12 @@ export interface operations {
                     "application/json": components["schemas"]["EnrolledView"];
                 };
             };
-            /** @description It is noted, and waits for an operator */
+            /** @description Accepted; pending operator approval */
             202: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11905,14 +11933,14 @@ export interface operations {
                     "application/json": components["schemas"]["EnrolledView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11929,39 +11957,39 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11969,21 +11997,21 @@ export interface operations {
                     "application/json": components["schemas"]["EnrollmentRequestView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -11996,25 +12024,25 @@ export interface operations {
     approve_enrollment: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
-                /** @description The device's Ed25519 key: 64 hexadecimal digits */
+                /** @description The device's Ed25519 public key: 64 hexadecimal digits */
                 public_key: string;
             };
             cookie?: never;
@@ -12025,14 +12053,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12040,14 +12068,14 @@ export interface operations {
                     "application/json": components["schemas"]["CertificateView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12060,25 +12088,25 @@ export interface operations {
     deny_enrollment: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
-                /** @description The device's Ed25519 key: 64 hexadecimal digits */
+                /** @description The device's Ed25519 public key: 64 hexadecimal digits */
                 public_key: string;
             };
             cookie?: never;
@@ -12089,14 +12117,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12104,14 +12132,14 @@ export interface operations {
                     "application/json": components["schemas"]["EnrollmentRequestView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12124,39 +12152,39 @@ export interface operations {
     reopen_enrollment: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
-                /** @description The device's Ed25519 key: 64 hexadecimal digits */
+                /** @description The device's Ed25519 public key: 64 hexadecimal digits */
                 public_key: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12164,14 +12192,14 @@ export interface operations {
                     "application/json": components["schemas"]["EnrollmentRequestView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12188,39 +12216,39 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12228,21 +12256,21 @@ export interface operations {
                     "application/json": components["schemas"]["PeerView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12257,9 +12285,9 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
@@ -12270,14 +12298,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12285,14 +12313,14 @@ export interface operations {
                     "application/json": components["schemas"]["CertificateView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12305,37 +12333,37 @@ export interface operations {
     resume_formation: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12343,14 +12371,14 @@ export interface operations {
                     "application/json": components["schemas"]["FormationView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12367,39 +12395,39 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12407,21 +12435,21 @@ export interface operations {
                     "application/json": components["schemas"]["RevocationView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12434,37 +12462,37 @@ export interface operations {
     suspend_formation: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12472,14 +12500,14 @@ export interface operations {
                     "application/json": components["schemas"]["FormationView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12494,9 +12522,9 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
@@ -12507,14 +12535,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12522,12 +12550,12 @@ export interface operations {
                     "application/json": components["schemas"]["ExchangedView"];
                 };
             };
-            /** @description Refused, or not approved yet */
+            /** @description Rejected, or not approved yet */
             400: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12535,14 +12563,14 @@ export interface operations {
                     "application/json": components["schemas"]["OauthError"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12559,39 +12587,39 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The formation */
+                /** @description The formation ID */
                 app_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12599,21 +12627,21 @@ export interface operations {
                     "application/json": components["schemas"]["TokenView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12626,35 +12654,35 @@ export interface operations {
     list_providers: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12662,21 +12690,21 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12689,19 +12717,19 @@ export interface operations {
     create_provider: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -12712,16 +12740,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12729,14 +12757,14 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12749,37 +12777,37 @@ export interface operations {
     get_provider: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The identity provider's id */
+                /** @description The identity provider ID */
                 idp_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12787,21 +12815,21 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12814,48 +12842,48 @@ export interface operations {
     delete_provider: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The identity provider's id */
+                /** @description The identity provider ID */
                 idp_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12868,23 +12896,23 @@ export interface operations {
     update_provider: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The identity provider's id */
+                /** @description The identity provider ID */
                 idp_id: string;
             };
             cookie?: never;
@@ -12895,14 +12923,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12910,14 +12938,14 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12930,37 +12958,37 @@ export interface operations {
     check_provider: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The identity provider's id */
+                /** @description The identity provider ID */
                 idp_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12968,14 +12996,14 @@ export interface operations {
                     "application/json": components["schemas"]["ProviderCheckView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -12988,41 +13016,41 @@ export interface operations {
     get_journal: {
         parameters: {
             query?: {
-                /** @description Events above this sequence. */
+                /** @description Only events after this sequence number. */
                 after?: number;
-                /** @description The page size: 1 to 1000 events. A page of large events may hold fewer. */
+                /** @description The page size: 1 to 1000 events. A page of large events may contain fewer. */
                 limit?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13030,21 +13058,21 @@ export interface operations {
                     "application/json": components["schemas"]["EventView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13058,39 +13086,39 @@ export interface operations {
         parameters: {
             query?: {
                 /**
-                 * @description Streams the events above this sequence; by default, events from now on. The header
-                 *     `Last-Event-ID`, which browsers send when they reconnect, takes precedence.
+                 * @description Streams the events after this sequence number. Default: only new events. The `Last-Event-ID`
+                 *     header, which browsers send when they reconnect, takes precedence.
                  */
                 after?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13098,14 +13126,14 @@ export interface operations {
                     "text/event-stream": string;
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13118,35 +13146,35 @@ export interface operations {
     list_rules: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13154,21 +13182,21 @@ export interface operations {
                     "application/json": components["schemas"]["RuleView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13181,19 +13209,19 @@ export interface operations {
     create_rule: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -13204,16 +13232,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13221,14 +13249,14 @@ export interface operations {
                     "application/json": components["schemas"]["RuleView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13241,19 +13269,19 @@ export interface operations {
     simulate_rules: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -13264,14 +13292,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13279,14 +13307,14 @@ export interface operations {
                     "application/json": components["schemas"]["SimulationView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13299,37 +13327,37 @@ export interface operations {
     get_rule: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The admission rule's id */
+                /** @description The admission rule ID */
                 rule_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13337,21 +13365,21 @@ export interface operations {
                     "application/json": components["schemas"]["RuleView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13364,23 +13392,23 @@ export interface operations {
     replace_rule: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The admission rule's id */
+                /** @description The admission rule ID */
                 rule_id: string;
             };
             cookie?: never;
@@ -13391,14 +13419,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13406,14 +13434,14 @@ export interface operations {
                     "application/json": components["schemas"]["RuleView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13426,48 +13454,48 @@ export interface operations {
     delete_rule: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The admission rule's id */
+                /** @description The admission rule ID */
                 rule_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13484,37 +13512,37 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13522,21 +13550,21 @@ export interface operations {
                     "application/json": components["schemas"]["SinkView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13549,19 +13577,19 @@ export interface operations {
     create_sink: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -13572,16 +13600,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13589,14 +13617,14 @@ export interface operations {
                     "application/json": components["schemas"]["SinkView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13609,19 +13637,19 @@ export interface operations {
     test_new_sink: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -13632,14 +13660,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13647,14 +13675,14 @@ export interface operations {
                     "application/json": components["schemas"]["AttemptView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13667,37 +13695,37 @@ export interface operations {
     get_sink: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13705,21 +13733,21 @@ export interface operations {
                     "application/json": components["schemas"]["SinkView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13732,25 +13760,25 @@ export interface operations {
     delete_sink: {
         parameters: {
             query?: {
-                /** @description Deletes nothing, and answers 200 with what would be removed. */
+                /** @description Returns 200 with what would be removed, without deleting anything. */
                 dry_run?: boolean;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
@@ -13762,9 +13790,9 @@ export interface operations {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13772,25 +13800,25 @@ export interface operations {
                     "application/json": components["schemas"]["DeletionPreview"];
                 };
             };
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13803,23 +13831,23 @@ export interface operations {
     update_sink: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
@@ -13830,14 +13858,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13845,14 +13873,14 @@ export interface operations {
                     "application/json": components["schemas"]["SinkView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13865,37 +13893,37 @@ export interface operations {
     list_attempts: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13903,21 +13931,21 @@ export interface operations {
                     "application/json": components["schemas"]["AttemptView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13930,37 +13958,37 @@ export interface operations {
     get_credential_names: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13968,21 +13996,21 @@ export interface operations {
                     "application/json": components["schemas"]["CredentialNames"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -13995,37 +14023,37 @@ export interface operations {
     get_cursor: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14033,21 +14061,21 @@ export interface operations {
                     "application/json": components["schemas"]["CursorView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14060,53 +14088,53 @@ export interface operations {
     list_letters: {
         parameters: {
             query?: {
-                /** @description Only letters with a larger sequence. */
+                /** @description Only dead letters after this sequence number. */
                 after?: number;
                 /** @description The maximum number of items on a page: 1 to 1000. */
                 limit?: number;
-                /** @description Only letters of this formation. */
+                /** @description Only dead letters of this formation. */
                 app_id?: string;
-                /** @description Only letters of the document with this key. */
+                /** @description Only dead letters of the document with this key. */
                 document_id?: string;
-                /** @description Only letters whose last answer from the sink contains this text, in any letter case. */
+                /** @description Only dead letters whose last response from the sink contains this text (case-insensitive). */
                 answer?: string;
-                /** @description Only letters that left the queue at this Unix time in ms or later. */
+                /** @description Only events that were dead-lettered at or after this Unix time in ms. */
                 from?: number;
-                /** @description Only letters that left the queue before this Unix time in ms. */
+                /** @description Only events that were dead-lettered before this Unix time in ms. */
                 until?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The next page, where there is one */
+                    /** @description The next page, if there is one */
                     Link?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14114,21 +14142,21 @@ export interface operations {
                     "application/json": components["schemas"]["LetterView"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14141,23 +14169,23 @@ export interface operations {
     discard_letters: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
@@ -14168,14 +14196,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14183,14 +14211,14 @@ export interface operations {
                     "application/json": components["schemas"]["CountView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14203,23 +14231,23 @@ export interface operations {
     redrive_letters: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
@@ -14230,14 +14258,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14245,14 +14273,14 @@ export interface operations {
                     "application/json": components["schemas"]["CountView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14265,39 +14293,39 @@ export interface operations {
     get_letter: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
-                /** @description The event's place in the organisation's journal */
+                /** @description The event's sequence number in the organization's journal */
                 sequence: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14305,21 +14333,21 @@ export interface operations {
                     "application/json": components["schemas"]["OpenedLetterView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14332,37 +14360,37 @@ export interface operations {
     pause_sink: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14370,14 +14398,14 @@ export interface operations {
                     "application/json": components["schemas"]["SinkView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14390,37 +14418,37 @@ export interface operations {
     resume_sink: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14428,14 +14456,14 @@ export interface operations {
                     "application/json": components["schemas"]["SinkView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14448,23 +14476,23 @@ export interface operations {
     seek_sink: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
@@ -14475,14 +14503,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14490,14 +14518,14 @@ export interface operations {
                     "application/json": components["schemas"]["SinkView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14510,37 +14538,37 @@ export interface operations {
     get_sink_status: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14548,21 +14576,21 @@ export interface operations {
                     "application/json": components["schemas"]["SinkStatus"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14575,37 +14603,37 @@ export interface operations {
     test_sink: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The sink */
+                /** @description The sink ID */
                 sink_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14613,14 +14641,14 @@ export interface operations {
                     "application/json": components["schemas"]["AttemptView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14633,19 +14661,19 @@ export interface operations {
     create_token: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -14656,16 +14684,16 @@ export interface operations {
             };
         };
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14673,14 +14701,14 @@ export interface operations {
                     "application/json": components["schemas"]["TokenView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14693,37 +14721,37 @@ export interface operations {
     get_token: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The token's id; not its secret */
+                /** @description The token ID (not the secret) */
                 token_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14731,21 +14759,21 @@ export interface operations {
                     "application/json": components["schemas"]["TokenView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14758,48 +14786,48 @@ export interface operations {
     delete_token: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The token's id; not its secret */
+                /** @description The token ID (not the secret) */
                 token_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14812,37 +14840,37 @@ export interface operations {
     revoke_token: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
-                /** @description The token's id; not its secret */
+                /** @description The token ID (not the secret) */
                 token_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14850,14 +14878,14 @@ export interface operations {
                     "application/json": components["schemas"]["TokenView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14870,35 +14898,35 @@ export interface operations {
     get_two_person_rule: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14906,21 +14934,21 @@ export interface operations {
                     "application/json": components["schemas"]["TwoPersonRule"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14933,21 +14961,21 @@ export interface operations {
     set_two_person_rule: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
@@ -14958,14 +14986,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14973,14 +15001,14 @@ export interface operations {
                     "application/json": components["schemas"]["TwoPersonRule"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -14993,35 +15021,35 @@ export interface operations {
     get_usage: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path: {
-                /** @description The organisation */
+                /** @description The organization ID */
                 org_id: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15029,21 +15057,21 @@ export interface operations {
                     "application/json": components["schemas"]["Usage"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15062,14 +15090,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15077,21 +15105,21 @@ export interface operations {
                     "application/json": components["schemas"]["HealthView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15104,19 +15132,19 @@ export interface operations {
     search: {
         parameters: {
             query?: {
-                /** @description The beginning of an id or a name, or at least 8 digits of a device's key. */
+                /** @description A prefix of an ID or a name, or at least 8 digits of a device's key. */
                 q?: string;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -15124,14 +15152,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15139,21 +15167,21 @@ export interface operations {
                     "application/json": components["schemas"]["SearchHit"][];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15166,17 +15194,17 @@ export interface operations {
     get_session: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -15184,14 +15212,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15199,21 +15227,21 @@ export interface operations {
                     "application/json": components["schemas"]["SessionView"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15226,15 +15254,15 @@ export interface operations {
     create_session: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
             };
             path?: never;
@@ -15242,16 +15270,16 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description It is created; the header Location says where */
+            /** @description Created; the Location header contains the path of the resource */
             201: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15259,14 +15287,14 @@ export interface operations {
                     "application/json": components["schemas"]["SessionView"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15279,17 +15307,17 @@ export interface operations {
     delete_session: {
         parameters: {
             query?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Makes a retry the same request: 1 to 255 printable ASCII characters */
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
                 "Idempotency-Key"?: string;
-                /** @description Why, for the audit log: percent-encoded UTF-8 */
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
                 "x-peat-reason"?: string;
-                /** @description Do it only to the version with this entity tag */
+                /** @description Applies the request only if the current entity tag matches */
                 "If-Match"?: string;
             };
             path?: never;
@@ -15301,25 +15329,25 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done; there is nothing to show */
+            /** @description Success; no content */
             204: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15334,43 +15362,43 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The identity provider: ORG:ID, or ID for the platform's */
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
                 provider: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description On to the UI */
+            /** @description Redirect to the UI */
             303: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description On to the command line */
+            /** @description Redirect to the CLI */
             307: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15385,7 +15413,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The identity provider: ORG:ID, or ID for the platform's */
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
                 provider: string;
             };
             cookie?: never;
@@ -15396,36 +15424,36 @@ export interface operations {
             };
         };
         responses: {
-            /** @description On to the UI */
+            /** @description Redirect to the UI */
             303: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description On to the command line */
+            /** @description Redirect to the CLI */
             307: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15440,21 +15468,21 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The identity provider: ORG:ID, or ID for the platform's */
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
                 provider: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15462,14 +15490,14 @@ export interface operations {
                     "application/json": components["schemas"]["DeviceCode"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15487,32 +15515,32 @@ export interface operations {
             };
             header?: never;
             path: {
-                /** @description The identity provider: ORG:ID, or ID for the platform's */
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
                 provider: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description On to the provider, or to the UI */
+            /** @description Redirect to the provider or to the UI */
             303: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15527,7 +15555,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The identity provider: ORG:ID, or ID for the platform's */
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
                 provider: string;
             };
             cookie?: never;
@@ -15538,14 +15566,14 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15553,14 +15581,14 @@ export interface operations {
                     "application/json": components["schemas"]["TerminalSignIn"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15575,7 +15603,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The identity provider: ORG:ID, or ID for the platform's */
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
                 provider: string;
             };
             cookie?: never;
@@ -15586,27 +15614,27 @@ export interface operations {
             };
         };
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15621,21 +15649,21 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The identity provider: ORG:ID, or ID for the platform's */
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
                 provider: string;
             };
             cookie?: never;
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15643,14 +15671,14 @@ export interface operations {
                     "application/samlmetadata+xml": string;
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15663,7 +15691,7 @@ export interface operations {
     list_sign_in_methods: {
         parameters: {
             query?: {
-                /** @description Adds this organisation's providers to the platform's. */
+                /** @description Adds this organization's providers to the platform's. */
                 org_id?: string;
             };
             header?: never;
@@ -15672,14 +15700,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15687,21 +15715,21 @@ export interface operations {
                     "application/json": components["schemas"]["SignInMethods"];
                 };
             };
-            /** @description If-None-Match names the current entity tag */
+            /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content?: never;
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15716,7 +15744,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
-                /** @description The identity provider: ORG:ID, or ID for the platform's */
+                /** @description The identity provider: ORG:ID, or ID for a platform provider */
                 provider: string;
             };
             cookie?: never;
@@ -15732,11 +15760,11 @@ export interface operations {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The path of what was created */
+                    /** @description The path of the created resource */
                     Location?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15747,9 +15775,9 @@ export interface operations {
             /** @description Not approved yet */
             202: {
                 headers: {
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15757,14 +15785,14 @@ export interface operations {
                     "application/json": components["schemas"]["Redeemed"];
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15779,21 +15807,24 @@ export interface operations {
             query?: {
                 /** @description The topics to stream, separated by commas: `changed`, `flow` and `cluster`. Default: all. */
                 topics?: string;
-                /** @description Only this organisation's changes and flow. */
+                /** @description Only this organization's changes and flow. */
                 org_id?: string;
-                /** @description Changes above this log index; without it, from now on. The header `Last-Event-ID` takes precedence. */
+                /**
+                 * @description Streams changes after this log index. Default: only new changes. The `Last-Event-ID` header takes
+                 *     precedence.
+                 */
                 after?: number;
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
-                /** @description stale reads what this node has, without asking the leader */
+                /** @description stale reads this node's local state without contacting the leader */
                 consistency?: "linearizable" | "stale";
-                /** @description With stale: contain all that was done this long ago, or refuse */
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
                 max_staleness_ms?: number;
             };
             header?: {
-                /** @description Answer only from this log index on: a header x-peat-index seen before */
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
-                /** @description Entity tags that the client has: 304 where one is still current */
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
                 "If-None-Match"?: string;
             };
             path?: never;
@@ -15801,14 +15832,14 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description Done */
+            /** @description Success */
             200: {
                 headers: {
                     /** @description The revision, or a weak tag of the content */
                     ETag?: string;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
@@ -15816,14 +15847,14 @@ export interface operations {
                     "text/event-stream": string;
                 };
             };
-            /** @description What went wrong */
+            /** @description Error */
             default: {
                 headers: {
-                    /** @description Seconds until another try may succeed */
+                    /** @description Seconds to wait before retrying */
                     "Retry-After"?: number;
-                    /** @description The log index that the answer reflects */
+                    /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
-                    /** @description Names the request in logs and the audit log */
+                    /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
                 };
