@@ -63,8 +63,9 @@ async fn everything(api: &Api) -> BTreeMap<String, Value> {
             // Reading credentials, documents and the journal adds audit entries.
             entries.retain(|entry| !support::api::records_a_read(entry));
         }
+        // A formation's mesh port and addresses differ from node to node.
+        shown.as_object_mut().map(|credentials| credentials.remove("mesh_addresses"));
         if let (true, Some(formations)) = (path.ends_with("/formations"), shown.as_array_mut()) {
-            // A formation's mesh port and addresses differ from node to node.
             for formation in formations.iter_mut().filter_map(Value::as_object_mut) {
                 formation.retain(|name, _| !name.starts_with("mesh_") || name == "mesh_id");
             }
