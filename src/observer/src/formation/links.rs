@@ -192,6 +192,10 @@ impl Links {
                     close.close(CloseReason::Unanswered);
                 }
             }
+            // Each reply makes the device push that document again. During a backlog of replies, that exhausts
+            // its rate limit and it drops new writes, so it hasn't caught up yet.
+            let replies = outbox.urgent_replies();
+            let left = if replies >= CATCHING_UP_MIN { left.max(replies) } else { left };
             self.observer.peers.note_behind(&self.org, &self.app, *link, left);
             behind += left;
         }

@@ -144,6 +144,12 @@ impl Outbox {
         }
     }
 
+    /// Returns roughly how many documents wait for an urgent reply.
+    pub(crate) fn urgent_replies(&self) -> u64 {
+        let queue = self.queue();
+        queue.now.len().min(queue.answers.len()) as u64
+    }
+
     /// Returns the number of frames dequeued so far.
     pub(crate) fn taken(&self) -> u64 {
         self.queue().taken
@@ -289,5 +295,17 @@ mod tests {
             outbox.pop().await;
         }
         assert_eq!(began.elapsed(), 2 * COURTESY_INTERVAL);
+    }
+
+    #[test]
+    fn only_queued_urgent_replies_count_as_a_backlog() {
+        let outbox = Outbox::default();
+        outbox.answer(key(9), Bytes::new(), Urgency::Courtesy);
+        for number in [0, 1, 1] {
+            outbox.answer(key(number), Bytes::new(), Urgency::Now);
+        }
+        assert_eq!(outbox.urgent_replies(), 2);
+        pop(&outbox).unwrap();
+        assert_eq!(outbox.urgent_replies(), 1);
     }
 }
