@@ -9,12 +9,12 @@ use crate::support::root;
 
 /// Returns whether `.ci/verdict` passes a run with this output, and its last line.
 fn verdict(output: &str, ci: &str) -> (bool, String) {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, output).unwrap();
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    fs::write(&file, output).expect("the file is writable");
     let run = Command::new(root().join(".ci/verdict")).arg(file.path()).env("CI", ci).output();
-    let run = run.unwrap();
-    let printed = String::from_utf8(run.stdout).unwrap();
-    (run.status.success(), printed.lines().last().unwrap().to_owned())
+    let run = run.expect("the script runs");
+    let printed = String::from_utf8_lossy(&run.stdout);
+    (run.status.success(), printed.lines().last().expect("a verdict").to_owned())
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn a_run_with_skipped_parts_never_claims_that_all_tests_passed() {
 }
 
 fn modified(path: &Path) -> SystemTime {
-    fs::metadata(path).unwrap().modified().unwrap()
+    fs::metadata(path).and_then(|metadata| metadata.modified()).expect("the file exists")
 }
 
 #[test]

@@ -225,8 +225,9 @@ impl RecordedCluster {
         wait_for("a delivery that an endpoint rejects", LIMIT, || {
             let refused = |node: &NodeProcess| {
                 fs::read_to_string(&node.log).is_ok_and(|log| {
-                    log.lines()
-                        .any(|line| line.contains(REFUSED_DELIVERY) && line.contains("::cdc"))
+                    log.lines().any(|line| {
+                        line.contains(REFUSED_DELIVERY) && line.contains("peat_gateway_cdc")
+                    })
                 })
             };
             let refused = self.cluster.nodes.iter().any(refused);
