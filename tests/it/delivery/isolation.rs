@@ -60,7 +60,7 @@ fn rejecting_dead_slow_and_gone_sinks_block_nothing_and_catch_up() {
         for node in (0..3).map(|place| scene.cluster.api(place)) {
             wait_for("the alarm and the metric on each node", LIMIT, || async {
                 let said = node.get("/health").await?.body + &node.get("/metrics").await?.body;
-                let has_alarm = said.contains("2 suspended, 1 disabled, 1 with dead letters");
+                let has_alarm = said.contains("1 disabled, 2 suspended, 1 with dead letters");
                 if has_alarm && said.contains(&metric) { Ok(()) } else { Err(said) }
             })
             .await;
