@@ -1,6 +1,10 @@
-//! The formats that the server and its clients share.
+//! The requests and responses of the HTTP API, and the other formats that the server and its clients share.
+//!
+//! A type's name and doc comments become its schema in the OpenAPI document. Schema names are unique, so every
+//! request and response type is exported from the crate root.
 
 pub mod audit;
 pub mod exact_json;
 pub mod invisible_chars;
+pub mod query;
 pub mod statements;
