@@ -25,8 +25,8 @@
 //! * `content`: reads document snapshots when the journal no longer has the events.
 //! * `encoder`: serializes events to JSON for all sinks.
 //! * `worker`: the delivery loop of one sink, built on `lanes`, `circuit_breaker`, `retry` and `progress`.
-//! * `letters`, `desk`: dead letters, and their synchronization with the cluster.
-//! * `logbook`, `state`: a sink's attempt log and status, replicated so that any node can report them.
+//! * `dead_letters`, `dead_letter_sync`: dead letters, and their synchronization with the cluster.
+//! * `attempt_log`: a sink's recent attempts, replicated so that any node can report them.
 //! * `committer`, `trimmer`: commit cursors and trim the journal in the replicated state.
 //! * `journal`: the interface to the cluster.
 //! * `sinks`: the destinations. They depend neither on Raft nor on one another.
@@ -48,7 +48,6 @@ mod ports;
 mod progress;
 mod retry;
 pub mod sinks;
-mod state;
 mod supervisor;
 mod trimmer;
 pub mod unwrap;
@@ -64,7 +63,7 @@ use std::time::Duration;
 use peat_gateway_leader::LeaderWork;
 
 pub use encoder::test_event;
-pub use state::SinkState;
+pub use peat_gateway_api_types::SinkState;
 
 /// Delivers to every enabled sink until `work.shutdown` is canceled or the cluster rejects this leader's
 /// cursors. Returns once all workers have stopped, at most two seconds later.

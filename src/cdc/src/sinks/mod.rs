@@ -2,10 +2,11 @@
 //! new type needs.
 //!
 //! ```text
-//!   <kind>/config.rs   its API settings and its `Kind` implementation: in every build
+//!   <kind>/config.rs   the `Kind` implementation of its settings: in every build
 //!   <kind>/client.rs   `Open` and `Destination`: only in builds with the type's feature
 //! ```
 //!
+//! The settings themselves are API types, defined in `peat_gateway_api_types`.
 //! The replicated state stores sink settings as JSON (`stored`), so adding a type changes no storage format.
 
 #![cfg_attr(
@@ -35,8 +36,8 @@ mod tests;
 
 use std::sync::Arc;
 
+use peat_gateway_api_types as api_types;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 pub use credential_check::checked_credentials;
 pub use destination::{
@@ -48,10 +49,23 @@ pub use webhook::fresh_signing_secret;
 
 macro_rules! kinds {
     ($($name:ident($folder:ident::$settings:ident) $(needs $feature:literal)?;)*) => {
-        /// The type of a sink and its destination settings.
-        #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+        /// The type of a sink and its destination settings, with the server's operations on them. Serializes like
+        /// [`api_types::SinkType`], and converts to and from it.
+        #[derive(Clone, Debug, Serialize, Deserialize)]
         #[expect(missing_docs, reason = "the settings of each variant are documented")]
         pub enum SinkType { $($name($folder::$settings),)* }
+
+        impl From<api_types::SinkType> for SinkType {
+            fn from(sink_type: api_types::SinkType) -> Self {
+                match sink_type { $(api_types::SinkType::$name(settings) => Self::$name(settings),)* }
+            }
+        }
+
+        impl From<SinkType> for api_types::SinkType {
+            fn from(sink_type: SinkType) -> Self {
+                match sink_type { $(SinkType::$name(settings) => Self::$name(settings),)* }
+            }
+        }
 
         impl SinkType {
             /// Returns the sink type's name in the API.

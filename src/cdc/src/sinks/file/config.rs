@@ -1,30 +1,15 @@
-//! Settings and validation for file sinks.
+//! Validation of the settings of file sinks.
 
 use std::collections::BTreeSet;
 
+pub(crate) use peat_gateway_api_types::FileSink;
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 use peat_gateway_state::ids::AppId;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::kind::check_range;
 use crate::sinks::{Invalid, Kind, NodeSettings};
-
-/// Writes events to NDJSON files on the leader.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct FileSink {
-    /// Directory name: 1 to 128 letters, digits, `_` and `-`.
-    pub(crate) name: String,
-    /// Rotates the file before it exceeds this size in bytes (4 KiB to 1 TiB). Defaults to 256 MiB.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) rotate_bytes: Option<u64>,
-    /// Rotates the file once it reaches this age in milliseconds (1 second to 1 year). No limit by default.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) rotate_ms: Option<u64>,
-}
 
 impl Kind for FileSink {
     fn version(&self) -> u16 {

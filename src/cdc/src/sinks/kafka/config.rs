@@ -1,13 +1,12 @@
-//! Settings and validation for Kafka sinks.
+//! Validation of the settings of Kafka sinks.
 
 use std::collections::BTreeSet;
 
+pub(crate) use peat_gateway_api_types::{KafkaSink, SaslMechanism};
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_config::addresses::{check_brokers, listed};
 use peat_gateway_state::command::DELIVERY_FROM;
 use peat_gateway_state::ids::NAME_BYTES_MAX;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Invalid, Kind, NodeSettings};
@@ -17,47 +16,14 @@ pub(super) const FORMATION: &str = "{app_id}";
 /// Maximum length of a topic name that brokers allow, in bytes.
 const TOPIC_BYTES_MAX: usize = 249;
 
-/// Produces events to a Kafka topic. The record key is the document key.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct KafkaSink {
-    /// Topic name: letters, digits, `.`, `_` and `-`. Include `{app_id}` to use a separate topic per formation.
-    pub(super) topic: String,
-    /// Comma-separated list of `host:port` addresses. Defaults to the brokers in the node's configuration.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(super) brokers: String,
-    /// Whether to connect to the brokers over TLS. Implied if the credentials include certificates.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) tls: bool,
-    /// The SASL mechanism used to authenticate with the `user` and `password` from the credentials.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) sasl: Option<SaslMechanism>,
-}
-
-/// The SASL mechanism for authenticating to Kafka.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) enum SaslMechanism {
-    /// Sends the password itself.
-    #[serde(rename = "PLAIN", alias = "plain")]
-    Plain,
-    /// Challenge-response authentication with SHA-256.
-    #[serde(rename = "SCRAM-SHA-256", alias = "scram-sha-256")]
-    ScramSha256,
-    /// Challenge-response authentication with SHA-512.
-    #[serde(rename = "SCRAM-SHA-512", alias = "scram-sha-512")]
-    ScramSha512,
-}
-
-impl KafkaSink {
-    /// Returns the sink's brokers, falling back to the node's, as a comma-separated list.
-    pub(super) fn brokers(&self, node: &NodeSettings) -> Result<String, Invalid> {
-        let given = Some(&self.brokers)
-            .filter(|brokers| !brokers.is_empty())
-            .or(node.kafka_brokers.as_ref());
-        let why =
-            "no Kafka brokers are configured; set the sink's brokers or PEAT_CDC_KAFKA_BROKERS";
-        Ok(listed(given.ok_or_else(|| Invalid::new("brokers", why))?).join(","))
-    }
+/// Returns the sink's brokers, falling back to the node's, as a comma-separated list.
+pub(super) fn brokers(sink: &KafkaSink, node: &NodeSettings) -> Result<String, Invalid> {
+    let given = Some(sink: &KafkaSink.brokers)
+        .filter(|brokers| !brokers.is_empty())
+        .or(node.kafka_brokers.as_ref());
+    let why =
+        "no Kafka brokers are configured; set the sink's brokers or PEAT_CDC_KAFKA_BROKERS";
+    Ok(listed(given.ok_or_else(|| Invalid::new("brokers", why))?).join(","))
 }
 
 impl Kind for KafkaSink {
@@ -84,7 +50,7 @@ impl Kind for KafkaSink {
             );
             return Err(Invalid::of("topic", &why));
         }
-        check_brokers(&self.brokers(node)?).map_err(|why| Invalid::new("brokers", why))
+        check_brokers(&brokers(self, node)?).map_err(|why| Invalid::new("brokers", why))
     }
 
     fn credential_fields(&self) -> &'static [&'static str] {

@@ -8,7 +8,7 @@ use rdkafka::producer::FutureProducer;
 use rdkafka::{ClientConfig, ClientContext};
 use tokio::sync::watch;
 
-use super::config::{KafkaSink, SaslMechanism};
+use super::config::{KafkaSink, SaslMechanism, brokers};
 use crate::sinks::tls::Tls;
 use crate::sinks::{Failure, Invalid, OpenContext};
 
@@ -46,7 +46,7 @@ pub(super) fn settings(
     for (name, value) in SETTINGS {
         settings.set(*name, *value);
     }
-    settings.set("bootstrap.servers", sink.brokers(opening.node)?);
+    settings.set("bootstrap.servers", brokers(sink, opening.node)?);
     settings.set("client.id", format!("peat-gateway-{}", opening.org));
     let tls = Tls::read(opening.credentials)?;
     if let Some(authorities) = tls.authorities_pem() {

@@ -1,31 +1,15 @@
-//! Settings and validation for NATS sinks.
+//! Validation of the settings of NATS sinks.
 
 use std::collections::BTreeSet;
 
+pub(crate) use peat_gateway_api_types::NatsSink;
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::creds_file;
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
 use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
-
-/// Publishes events to a NATS JetStream stream, on the subject `{org}.{prefix}.{app}.{document}`.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct NatsSink {
-    /// The `{prefix}` part of every subject: dot-separated tokens of letters, digits, `_` and `-`.
-    pub(crate) subject_prefix: String,
-    /// `nats://host:port` or `tls://host:port`, or a comma-separated list of servers in one cluster. Defaults
-    /// to the server in the node's configuration.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) url: String,
-    /// Whether to add CloudEvents 1.0 `ce-` headers to messages.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) cloudevents: bool,
-}
 
 impl Kind for NatsSink {
     fn version(&self) -> u16 {

@@ -14,7 +14,7 @@ use tokio_postgres::{Client, Config, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::PostgresSink;
+use super::config::{PostgresSink, address, user};
 use super::tables::Statements;
 use crate::sinks::destination::CONNECT_TIMEOUT;
 use crate::sinks::session::{Server, in_time};
@@ -54,13 +54,13 @@ struct Connection {
 
 impl Open for PostgresSink {
     fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        let (url, wants_tls) = self.address()?;
+        let (url, wants_tls) = address(self)?;
         let tls = Tls::read(opening.credentials)?;
         let mut login = Config::new();
         login
             .host(server_url::host(&url))
             .port(url.port().unwrap_or(DEFAULT_PORT))
-            .user(self.user(opening.credentials)?)
+            .user(user(self, opening.credentials)?)
             .ssl_mode(if wants_tls || tls.is_given() { SslMode::Require } else { SslMode::Disable })
             .application_name("peat-gateway")
             .connect_timeout(CONNECT_TIMEOUT);

@@ -1,12 +1,11 @@
-//! Settings and validation for Postgres sinks.
+//! Validation of the settings of Postgres sinks.
 
 use std::collections::BTreeSet;
 
+pub(crate) use peat_gateway_api_types::PostgresSink;
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_state::command::DELIVERY_FROM;
 use reqwest::Url;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
@@ -14,51 +13,33 @@ use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
 /// Maximum length of a Postgres identifier, in bytes. The server silently truncates longer ones.
 const NAME_BYTES_MAX: usize = 63;
 
-/// Writes to the `documents` and `events` tables in a Postgres database.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct PostgresSink {
-    /// `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in the URL is
-    /// moved to the credentials.
-    pub(super) url: String,
-    /// The schema that contains the tables: lowercase letters, digits and `_`. Defaults to `peat`.
-    #[serde(default = "default_schema")]
-    pub(super) schema: String,
+/// Returns the URL and whether it requires TLS. With TLS, the server's certificate is always verified.
+pub(super) fn address(sink: &PostgresSink) -> Result<(Url, bool), Invalid> {
+    let url = server_url::parse_with_user(sink: &PostgresSink.url, &["postgres", "postgresql"])?;
+    let mut wants_tls = false;
+    for (name, value) in url.query_pairs() {
+        wants_tls = match (name.as_ref(), value.to_lowercase().as_str()) {
+            ("sslmode", "require" | "verify-ca" | "verify-full") => true,
+            ("sslmode", "disable") => false,
+            ("sslmode", _) => {
+                return Err(server_url::refuse(
+                    "must specify sslmode=verify-full or sslmode=disable",
+                ));
+            }
+            _ => {
+                let why = "must not have parameters other than sslmode; put the password and certificates in the credentials";
+                return Err(server_url::refuse(why));
+            }
+        };
+    }
+    Ok((url, wants_tls))
 }
 
-fn default_schema() -> String {
-    "peat".to_owned()
-}
-
-impl PostgresSink {
-    /// Returns the URL and whether it requires TLS. With TLS, the server's certificate is always verified.
-    pub(super) fn address(&self) -> Result<(Url, bool), Invalid> {
-        let url = server_url::parse_with_user(&self.url, &["postgres", "postgresql"])?;
-        let mut wants_tls = false;
-        for (name, value) in url.query_pairs() {
-            wants_tls = match (name.as_ref(), value.to_lowercase().as_str()) {
-                ("sslmode", "require" | "verify-ca" | "verify-full") => true,
-                ("sslmode", "disable") => false,
-                ("sslmode", _) => {
-                    return Err(server_url::refuse(
-                        "must specify sslmode=verify-full or sslmode=disable",
-                    ));
-                }
-                _ => {
-                    let why = "must not have parameters other than sslmode; put the password and certificates in the credentials";
-                    return Err(server_url::refuse(why));
-                }
-            };
-        }
-        Ok((url, wants_tls))
-    }
-
-    /// Returns the user to authenticate as.
-    pub(super) fn user(&self, credentials: &SinkCredentials) -> Result<String, Invalid> {
-        server_url::user(&self.address()?.0, credentials).ok_or_else(|| {
-            Invalid::of("user", "must be specified in the URL or in the credentials")
-        })
-    }
+/// Returns the user to authenticate as.
+pub(super) fn user(sink: &PostgresSink, credentials: &SinkCredentials) -> Result<String, Invalid> {
+    server_url::user(&address(sink)?.0, credentials).ok_or_else(|| {
+        Invalid::of("user", "must be specified in the URL or in the credentials")
+    })
 }
 
 impl Kind for PostgresSink {
@@ -79,7 +60,7 @@ impl Kind for PostgresSink {
     }
 
     fn check(&self, _: &NodeSettings) -> Result<(), Invalid> {
-        self.address()?;
+        address(self)?;
         let is_plain =
             self.schema.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_');
         if !is_plain
@@ -99,11 +80,11 @@ impl Kind for PostgresSink {
     }
 
     fn takes_certificates(&self) -> bool {
-        matches!(self.address(), Ok((_, true)))
+        matches!(address(self), Ok((_, true)))
     }
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
-        self.user(credentials).map(drop)
+        user(self, credentials).map(drop)
     }
 
     fn servers(&self) -> BTreeSet<String> {

@@ -11,7 +11,7 @@ use redis::{
 };
 use reqwest::Url;
 
-use super::RedisSink;
+use super::{RedisSink, config};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::destination::{ANSWER_TIMEOUT, CONNECT_TIMEOUT};
 use crate::sinks::session::{Server, in_time};
@@ -54,7 +54,7 @@ impl Open for RedisSink {
             }),
         });
         let nodes: RedisResult<_> =
-            self.urls()?.iter().map(|url| node(url, opening.credentials)).collect();
+            config::urls(self)?.iter().map(|url| node(url, opening.credentials)).collect();
         let servers = nodes.and_then(|nodes| Servers::new(nodes, self.cluster, certificates));
         let servers =
             servers.map_err(|error| server_url::refuse(&format!("is invalid: {error}")))?;

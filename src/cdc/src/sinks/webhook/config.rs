@@ -1,12 +1,11 @@
-//! Settings and validation for webhook sinks.
+//! Validation of the settings of webhook sinks.
 
 use std::collections::BTreeSet;
 
+pub(crate) use peat_gateway_api_types::{WebhookFormat, WebhookSink};
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_net::public::is_public;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{headers, signature};
 use crate::sinks::credentials::{SecretText, SinkCredentials, check_token};
@@ -17,37 +16,6 @@ use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
 const BATCH_EVENTS_MAX: u64 = 1000;
 /// Maximum number of in-flight requests per sink.
 const REQUESTS_MAX: u64 = 256;
-
-/// Sends events by HTTP POST, signed according to Standard Webhooks 1.0.0.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct WebhookSink {
-    /// Absolute `http` or `https` URL.
-    pub(crate) url: String,
-    /// Payload format. Defaults to `plain`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) format: Option<WebhookFormat>,
-    /// Enables batching: each request body is a JSON array of at most this many events (1 to 1000). Events are
-    /// never delayed to fill a batch.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) batch_max: Option<u64>,
-    /// Maximum number of in-flight requests (1 to 256). Defaults to 16, or 4 with batching.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) requests_max: Option<u64>,
-}
-
-/// The payload format of a webhook.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum WebhookFormat {
-    /// The event's JSON object.
-    #[default]
-    Plain,
-    /// CloudEvents 1.0 in structured mode, or in batched mode if `batch_max` is set.
-    Cloudevents,
-    /// CloudEvents 1.0 in binary mode: the plain body, with `ce-` headers.
-    CloudeventsBinary,
-}
 
 impl Kind for WebhookSink {
     fn version(&self) -> u16 {

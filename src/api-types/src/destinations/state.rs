@@ -1,11 +1,11 @@
 //! The state of a sink, which any node can derive from the replicated records.
 
 use peat_gateway_state::record::{Cursor, HaltCause, Sink};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// Whether the sink is delivering, or why it isn't.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum SinkState {
     /// The destination is accepting events.

@@ -1,0 +1,25 @@
+//! The settings of Postgres sinks.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Writes to the `documents` and `events` tables in a Postgres database.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PostgresSink {
+    /// `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in the URL is
+    /// moved to the credentials.
+    pub url: String,
+    /// The schema that contains the tables: lowercase letters, digits and `_`. Defaults to `peat`.
+    #[serde(default = "default_schema")]
+    pub schema: String,
+}
+
+impl PostgresSink {
+    /// The schema that is used if the settings specify none.
+    pub const DEFAULT_SCHEMA: &str = "peat";
+}
+
+fn default_schema() -> String {
+    PostgresSink::DEFAULT_SCHEMA.to_owned()
+}
