@@ -18,7 +18,7 @@ const TOPIC_BYTES_MAX: usize = 249;
 
 /// Returns the sink's brokers, falling back to the node's, as a comma-separated list.
 pub(super) fn brokers(sink: &KafkaSink, node: &NodeSettings) -> Result<String, Invalid> {
-    let given = Some(sink: &KafkaSink.brokers)
+    let given = Some(&sink.brokers)
         .filter(|brokers| !brokers.is_empty())
         .or(node.kafka_brokers.as_ref());
     let why =
