@@ -15,7 +15,7 @@ const NAME_BYTES_MAX: usize = 63;
 
 /// Returns the URL and whether it requires TLS. With TLS, the server's certificate is always verified.
 pub(super) fn address(sink: &PostgresSink) -> Result<(Url, bool), Invalid> {
-    let url = server_url::parse_with_user(sink: &PostgresSink.url, &["postgres", "postgresql"])?;
+    let url = server_url::parse_with_user(&sink.url, &["postgres", "postgresql"])?;
     let mut wants_tls = false;
     for (name, value) in url.query_pairs() {
         wants_tls = match (name.as_ref(), value.to_lowercase().as_str()) {
@@ -37,9 +37,8 @@ pub(super) fn address(sink: &PostgresSink) -> Result<(Url, bool), Invalid> {
 
 /// Returns the user to authenticate as.
 pub(super) fn user(sink: &PostgresSink, credentials: &SinkCredentials) -> Result<String, Invalid> {
-    server_url::user(&address(sink)?.0, credentials).ok_or_else(|| {
-        Invalid::of("user", "must be specified in the URL or in the credentials")
-    })
+    server_url::user(&address(sink)?.0, credentials)
+        .ok_or_else(|| Invalid::of("user", "must be specified in the URL or in the credentials"))
 }
 
 impl Kind for PostgresSink {

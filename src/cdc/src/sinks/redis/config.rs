@@ -14,10 +14,7 @@ use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
 
 /// Returns the servers; there is at least one.
 pub(super) fn urls(sink: &RedisSink) -> Result<Vec<Url>, Invalid> {
-    sink.url
-        .split(',')
-        .map(|url| server_url::parse_with_user(url, &["redis", "rediss"]))
-        .collect()
+    sink.url.split(',').map(|url| server_url::parse_with_user(url, &["redis", "rediss"])).collect()
 }
 
 impl Kind for RedisSink {
