@@ -1,0 +1,40 @@
+//! Query parameters for access control listings and for signing in.
+
+use serde::{Deserialize, Serialize};
+use utoipa::IntoParams;
+
+/// Filters role bindings, API tokens or sessions by owner.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct OwnerQuery {
+    /// Only records of this organization. Default: all that the caller can read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub org_id: Option<String>,
+}
+
+/// Whether to list only the caller's own sessions.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct MineQuery {
+    /// Lists the caller's own sessions, which requires no role.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mine: Option<bool>,
+}
+
+/// Selects the sign-in methods to list.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct SignInMethodsQuery {
+    /// Adds this organization's providers to the platform's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub org_id: Option<String>,
+}
+
+/// Options for starting a sign-in.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct SignInQuery {
+    /// The path of the UI page to show after sign-in, beginning with `/_/`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub return_to: Option<String>,
+}

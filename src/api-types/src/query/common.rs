@@ -1,0 +1,72 @@
+//! Query parameters that many routes share.
+
+use serde::{Deserialize, Serialize};
+use utoipa::IntoParams;
+
+/// The log index that a read or a write must reflect. Every authenticated route accepts it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct MinIndexQuery {
+    /// Minimum log index that the response must reflect, from an earlier x-peat-index header
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_index: Option<u64>,
+}
+
+/// The consistency of a read. Every authenticated `GET` route accepts it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct ConsistencyQuery {
+    /// stale reads this node's local state without contacting the leader
+    #[param(value_type = Option<String>)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<ReadConsistency>,
+    /// For stale reads: fail unless the response includes all writes older than this many ms
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_staleness_ms: Option<u64>,
+}
+
+/// The guarantee that a read provides.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ReadConsistency {
+    /// The response reflects every write that completed before the request.
+    #[default]
+    Linearizable,
+    /// The response reflects the node's local state.
+    Stale,
+}
+
+/// Pagination parameters for a listing.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct PageQuery {
+    /// The maximum number of items on a page: 1 to 1000.
+    #[param(default = 100, minimum = 1, maximum = 1000)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit: Option<usize>,
+    /// The opaque position at which the page begins, from the previous page's `Link` header.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
+}
+
+/// Filters a listing by formation. Without a filter, it covers all formations that the caller can read.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct ScopeQuery {
+    /// Only formations of this organization.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub org_id: Option<String>,
+    /// Only formations with this ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub app_id: Option<String>,
+}
+
+/// Whether a deletion is a dry run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct DryRunQuery {
+    /// Returns 200 with what would be removed, without deleting anything.
+    #[param(default = false)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dry_run: Option<bool>,
+}
