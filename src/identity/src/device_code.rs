@@ -1,5 +1,7 @@
 //! The device code flow (RFC 8628): a user approves in a browser on another machine while the device polls.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -22,6 +24,18 @@ pub struct DeviceCode {
     /// Seconds to wait between polls.
     #[serde(default = "default_interval_s")]
     pub interval: u64,
+}
+
+impl fmt::Debug for DeviceCode {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The codes are credentials, and the complete URI contains one of them.
+        formatter
+            .debug_struct("DeviceCode")
+            .field("verification_uri", &self.verification_uri)
+            .field("expires_in", &self.expires_in)
+            .field("interval", &self.interval)
+            .finish_non_exhaustive()
+    }
 }
 
 /// The polling interval if the provider doesn't specify one (RFC 8628 §3.2).

@@ -1,10 +1,10 @@
 //! The results of checking a provider.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// One result of checking a provider.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = ProviderFinding)]
 pub struct Finding {
     /// Whether this check passed.
