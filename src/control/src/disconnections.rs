@@ -1,13 +1,12 @@
 //! Lists the devices that an action would disconnect, so that an operator can confirm it.
 
+pub use peat_gateway_api_types::AffectedDevice;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::RevokeCertificate;
 use peat_gateway_state::ids::{MeshNodeId, PublicKey};
 use peat_gateway_state::record::{Formation, MeshAccess};
 use peat_gateway_state::{Actor, Command, EntryPosition, Envelope, Reader, apply, codec, query};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::access::{Operation, Resource, authorize};
 use super::formation_ref::FormationRef;
@@ -33,23 +32,6 @@ pub enum Action {
         /// Whether the certificates that the device signed are revoked too.
         eject: bool,
     },
-}
-
-/// A device that an action would disconnect.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct AffectedDevice {
-    /// The formation's ID.
-    pub app_id: String,
-    /// The device's endpoint ID, which is its public key: 64 hexadecimal digits.
-    pub endpoint_id: String,
-    /// The node ID in the device's certificate; null without a certificate, or if the caller may not read certificates.
-    pub node_id: Option<String>,
-    /// The device's last known addresses.
-    pub addresses: Vec<String>,
-    /// False for a device that is offline, and would be rejected when it returns.
-    pub connected: bool,
-    /// Unix time in ms at which the device was last connected, to within a minute.
-    pub last_seen: u64,
 }
 
 impl Service {

@@ -7,12 +7,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use peat_gateway_cdc::SinkState;
+pub use peat_gateway_api_types::{Flow, FlowSeries};
+use peat_gateway_api_types::{FlowPoint, SinkFlow, SinkState};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{Reader, Space, keys, query};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::access::{Operation, Resource};
 use super::reach::Reach;
@@ -22,50 +21,6 @@ use super::{Call, Error, Page, Reply, Service};
 const STEP_MS: u64 = 5000;
 /// Number of samples retained per organization, which covers 15 minutes.
 const SAMPLES_KEPT: usize = 180;
-
-/// An organization's journal head and the progress of its sinks.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Flow {
-    /// The sequence number of the newest event in the journal.
-    head: u64,
-    /// The sinks, keyed by ID.
-    sinks: BTreeMap<String, SinkFlow>,
-}
-
-/// A sink's state and position in the journal.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-struct SinkFlow {
-    /// The sink's display name; null if it has none.
-    name: Option<String>,
-    /// The kind of sink: the key of its `sink_type`, such as `Webhook`.
-    kind: String,
-    /// Whether the sink is delivering, or why it isn't.
-    state: SinkState,
-    /// The sequence number up to which all events are acknowledged.
-    acknowledged: u64,
-    /// The number of events that the sink hasn't acknowledged.
-    behind: u64,
-    /// The number of dead letters: events that the sink rejected, and events queued after them.
-    dead_letters: u64,
-}
-
-/// A sample of an organization's event flow.
-#[derive(Debug, Serialize, ToSchema)]
-struct FlowPoint {
-    /// Unix time in ms at which the sample was taken.
-    at: u64,
-    #[serde(flatten)]
-    flow: Flow,
-}
-
-/// An organization's event flow over time.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct FlowSeries {
-    /// The organization's ID.
-    pub org_id: String,
-    /// One point every 5 s, oldest first, followed by a point for the current time.
-    points: Vec<FlowPoint>,
-}
 
 /// An organization's flow and its creation time, which keeps a reused ID from inheriting the history.
 type Reading = (u64, Arc<Flow>);

@@ -1,11 +1,10 @@
 //! Previews what a deletion would remove. A preview requires permission to delete, and changes nothing.
 
+pub use peat_gateway_api_types::Removal;
 use peat_gateway_state::ids::SinkId;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{Formation, Sink};
 use peat_gateway_state::{Reader, query};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::access::{Operation, Resource, authorize};
 use super::disconnections::{self, AffectedDevice};
@@ -21,31 +20,6 @@ pub enum Part {
     Formation(String),
     /// The sink with this ID.
     Sink(String),
-}
-
-/// What a deletion would remove.
-#[derive(Debug, Default, Serialize, ToSchema)]
-#[schema(as = DeletionPreview)]
-pub struct Removal {
-    /// The number of formations that would be deleted, each with its root of trust.
-    formations: u64,
-    /// The number of valid certificates that would be deleted.
-    certificates: u64,
-    /// The number of enrollment tokens that would be deleted.
-    tokens: u64,
-    /// The number of devices that are pending approval.
-    waiting_devices: u64,
-    /// The number of documents that would be removed, including documents marked as deleted.
-    documents: u64,
-    /// The number of sinks that would be deleted, each with its credentials.
-    sinks: u64,
-    /// The number of dead letters that would be deleted with their sinks.
-    dead_letters: u64,
-    /// The number of events that the slowest affected sink hasn't acknowledged.
-    undelivered_events: u64,
-    /// The devices that would be disconnected; absent if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    connected_devices: Vec<AffectedDevice>,
 }
 
 impl Service {

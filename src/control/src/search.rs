@@ -4,14 +4,14 @@
 //! but matching is case-sensitive. Organizations, formations and sinks are few, so they are all read and
 //! compared case-insensitively.
 
+use peat_gateway_api_types::HitKind;
+pub use peat_gateway_api_types::SearchHit;
 use peat_gateway_state::codec::{after_prefix, take_text};
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::keys::KeyRange;
 use peat_gateway_state::record::{EnrollmentRequest, Formation, OrganizationRow, Sink};
 use peat_gateway_state::{Reader, Space, keys, query};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::access::{Caller, Operation, Resource};
 use super::reach::Reach;
@@ -25,38 +25,6 @@ const ORGANIZATIONS_COMPARED_MAX: usize = 10_000;
 const KEY_DIGITS_MIN: usize = 8;
 /// The characters that are percent-encoded in a path segment.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-
-/// The kind of resource that a search found. Hits are listed in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-enum HitKind {
-    Organization,
-    Formation,
-    Sink,
-    Member,
-    Certificate,
-    Enrollment,
-    Token,
-    Document,
-}
-
-/// A resource that matches a search.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
-pub struct SearchHit {
-    /// Comes first because exact matches are listed first.
-    #[serde(skip)]
-    is_partial: bool,
-    /// The kind of resource that was found.
-    kind: HitKind,
-    /// The resource's name, or its ID if it has no name.
-    name: String,
-    /// The API path that returns or lists the resource.
-    path: String,
-    /// The resource's organization; null for a cluster member.
-    org_id: Option<String>,
-    /// The resource's formation, if it has one.
-    app_id: Option<String>,
-}
 
 impl Service {
     /// Returns up to 20 resources whose ID, name or key starts with `text`. An empty query matches nothing.

@@ -1,37 +1,13 @@
 //! Determines whether a node can be stopped without making the cluster unavailable.
 
+pub use peat_gateway_api_types::{StopAdvice, StopVerdict};
 use peat_gateway_cluster::{NodeStatus, Role};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::status::ClusterStatus;
 
 /// Maximum lag, in log entries, for a voter to count as healthy. Beyond that, writes would stall until it
 /// catches up.
 const LAG_ENTRIES_MAX: u64 = 5000;
-
-/// Whether a node can be stopped safely.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum StopVerdict {
-    /// The cluster remains available without the node.
-    MayStop,
-    /// The cluster remains available without the node, but the node is the leader. Transfer leadership first.
-    HandOnFirst,
-    /// The cluster needs the node.
-    MustStay,
-    /// The node isn't responding.
-    Stopped,
-}
-
-/// Whether a node can be stopped safely, and why. Assumes that only one node is stopped at a time.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct StopAdvice {
-    /// Whether the node can be stopped now.
-    pub verdict: StopVerdict,
-    /// A human-readable reason for the verdict.
-    pub reason: String,
-}
 
 impl ClusterStatus {
     /// Returns whether a member can be stopped safely now.

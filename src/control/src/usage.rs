@@ -1,55 +1,14 @@
 //! An organization's quota usage.
 
+pub use peat_gateway_api_types::Usage;
+use peat_gateway_api_types::{FormationUsage, QuotaUse};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::record::{Due, Formation, OrganizationQuotas, Peer};
 use peat_gateway_state::{Reader, Space, keys, query};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::access::{Operation, Resource, authorize};
 use super::presence::Links;
 use super::{Call, Error, Reply, Service, org_id};
-
-/// A quota and how much of it is used.
-#[derive(Debug, Serialize, ToSchema)]
-struct QuotaUse {
-    /// The current usage.
-    used: u64,
-    /// The quota limit.
-    allowed: u64,
-}
-
-/// An organization's quota usage.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct Usage {
-    /// Existing formations, against the quota `max_formations`.
-    formations: QuotaUse,
-    /// Existing sinks, against the quota `max_cdc_sinks`.
-    sinks: QuotaUse,
-    /// Enrollments in the last hour, against the quota `max_enrollments_per_hour`.
-    enrollments_last_hour: QuotaUse,
-    /// The journal's size, against the quota `max_journal_bytes`.
-    journal_bytes: QuotaUse,
-    /// The formations that the caller may read.
-    by_formation: Vec<FormationUsage>,
-}
-
-/// A formation's quota usage, and its device and token counts.
-#[derive(Debug, Serialize, ToSchema)]
-struct FormationUsage {
-    /// The formation's ID.
-    app_id: String,
-    /// Valid certificates, against `max_peers_per_formation`.
-    certificates: QuotaUse,
-    /// Documents, including deleted ones, against `max_documents_per_formation`.
-    documents: QuotaUse,
-    /// The number of devices that are connected to the gateway.
-    connected: u64,
-    /// The number of devices that are pending approval.
-    waiting: u64,
-    /// The number of enrollment tokens, including those that can no longer be used.
-    tokens: u32,
-}
 
 impl Service {
     /// Returns an organization's usage of each quota.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+pub use peat_gateway_api_types::Vitals;
 use peat_gateway_cluster::MemberAnswer;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service};
@@ -26,26 +26,6 @@ pub enum Question {
     BackUpNow,
     /// Returns the completeness of the formations that the node observes; none unless it is the leader.
     Completeness,
-}
-
-/// A node's uptime, disk space, clock offset and certificate expiry times.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct Vitals {
-    /// The time since the node started, in ms.
-    pub uptime_ms: u64,
-    /// Free bytes on the file system of the data directory.
-    pub disk_free_bytes: u64,
-    /// The size of the data directory's file system, in bytes.
-    pub disk_total_bytes: u64,
-    /// How far the node's clock is ahead of the voters' median, in ms; null until a quorum has reported
-    /// clock readings.
-    pub clock_offset_ms: Option<i64>,
-    /// Unix time in ms at which the node's peer TLS certificate expires; null if it has none.
-    pub peer_certificate_expires_at: Option<u64>,
-    /// Unix time in ms at which the HTTP API's TLS certificate expires; null if it has none.
-    pub api_certificate_expires_at: Option<u64>,
-    /// The hash of the UI that the node serves.
-    pub ui: String,
 }
 
 /// One response per member.

@@ -1,35 +1,14 @@
 //! Looks up who admitted a device, and when.
 
+pub use peat_gateway_api_types::DeviceAdmission;
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_state::ids::MeshNodeId;
 use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Certificate, Grounds};
 use peat_gateway_state::{Reader, query};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::Chain;
 use crate::formation_ref::FormationRef;
 use crate::{Call, Error, Reply, Service};
-
-/// A device's most recent admission. Renewals don't change it.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct DeviceAdmission {
-    /// The device's ID in the mesh.
-    node_id: String,
-    /// The principal responsible for the admission: whoever approved or issued the certificate, created the
-    /// token, made the formation open, admitted the delegate, or signed in with the identity provider. Null if
-    /// that happened before cluster version 7 and left no record.
-    admitted_by: Option<String>,
-    /// Unix time in ms at which the device was admitted.
-    admitted_at: u64,
-    /// How the device was admitted: `request`, `operator`, `token`, `open`, `delegate` or
-    /// `provider`.
-    grounds: String,
-    /// The device's Ed25519 key, hexadecimal.
-    public_key: String,
-    /// The audit entry that records the admission.
-    entry: AuditEntryView,
-}
 
 impl Service {
     /// Returns a device's most recent admission, even if its certificate, token or formation no longer exists.

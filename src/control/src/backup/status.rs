@@ -3,58 +3,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use peat_gateway_api_types::{BackupFailure, BackupFile, BackupStatus};
 use peat_gateway_config as config;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::NodeId;
-use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use utoipa::ToSchema;
 
 use super::save::{OwnFiles, unix_seconds};
 
 /// Maximum number of snapshots that a node lists. Older ones are omitted.
 const LISTED_MAX: usize = 100;
-
-/// A node's backups.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct BackupStatus {
-    /// The backup directory on the node's own machine.
-    directory: String,
-    /// The interval between scheduled snapshots, in ms.
-    interval_ms: u64,
-    /// The number of snapshots that the node retains.
-    keep: u64,
-    /// Whether a snapshot has been requested or is being written.
-    pub saving: bool,
-    /// Unix time in ms at which the next snapshot is due; null while one is being written.
-    next_at: Option<u64>,
-    /// Why the last attempt failed; null after a success.
-    pub failure: Option<BackupFailure>,
-    /// The node's snapshots, newest first; at most 100.
-    pub snapshots: Vec<BackupFile>,
-}
-
-/// A failed attempt to save a snapshot.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct BackupFailure {
-    /// Unix time in ms at which the attempt failed.
-    pub at: u64,
-    /// The cause of the failure and how to fix it.
-    pub reason: String,
-}
-
-/// A saved snapshot.
-#[derive(Debug, Serialize, Deserialize, ToSchema)]
-pub struct BackupFile {
-    /// The file's name in the directory.
-    pub name: String,
-    /// The last log index that the snapshot contains.
-    pub index: u64,
-    /// The file's size in bytes.
-    bytes: u64,
-    /// Unix time in ms at which the file was saved, with one-second precision.
-    saved_at: i64,
-}
 
 #[derive(Clone, Default)]
 struct Progress {

@@ -6,13 +6,11 @@ use std::collections::HashMap;
 use automerge::legacy::{ObjectId, OpId, OpType};
 use automerge::{ChangeHash, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, Value as Stored};
 use peat_gateway_api_types::exact_json::ExactJson;
+use peat_gateway_api_types::{ChangeOrigin, DocumentField, FieldValue};
 use peat_gateway_mesh::json::{self, JSON_DEPTH_MAX};
 use peat_gateway_mesh::value_wrapper;
-use serde::Serialize;
 use serde_json::Value;
-use utoipa::ToSchema;
 
-use super::history::ChangeOrigin;
 use super::{Form, LoadedDocument};
 use crate::Error;
 
@@ -20,35 +18,6 @@ use crate::Error;
 const FIELDS_MAX: usize = 2000;
 /// Maximum number of versions of a wrapped document to compare. A field last changed earlier has no `change`.
 const VERSIONS_MAX: usize = 256;
-
-/// One field of a document: a scalar, or a map or list that is empty or has concurrent values.
-#[derive(Debug, Serialize, ToSchema)]
-pub(super) struct DocumentField {
-    /// The path from the document root, as map keys and list indexes.
-    path: Vec<Value>,
-    #[serde(flatten)]
-    current: FieldValue,
-    /// The value that the change replaced; absent if there was none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Value>)]
-    before: Option<ExactJson>,
-    /// Values that were written concurrently and lost the merge to `value`.
-    concurrent: Vec<FieldValue>,
-}
-
-/// A value with its type and origin.
-#[derive(Debug, Serialize, ToSchema)]
-struct FieldValue {
-    /// The value's type: `string`, `text`, `int`, `uint`, `float`, `counter`, `timestamp`, `bytes`,
-    /// `boolean`, `null`, `map`, `list` or `unknown`.
-    #[serde(rename = "type")]
-    kind: &'static str,
-    /// The value as JSON, in the same form as in the document's `content`.
-    #[schema(value_type = Value)]
-    value: ExactJson,
-    /// The change that last wrote the value; null if that change isn't known.
-    change: Option<ChangeOrigin>,
-}
 
 /// Returns a document's fields, and whether the list was truncated.
 pub(super) fn list(
@@ -116,7 +85,7 @@ impl Walk<'_> {
     fn value(&self, value: &Stored<'_>, id: &ObjId) -> Result<FieldValue, Error> {
         let change = self.origin(self.last_change(value, id))?;
         Ok(FieldValue {
-            kind: stored_kind(value),
+            kind: stored_kind(value).to_owned(),
             value: ExactJson::Plain(json::value_at(&self.loaded.document, value, id, None)),
             change,
         })
@@ -262,7 +231,7 @@ fn plain(value: &ExactJson, change: Option<ChangeOrigin>) -> FieldValue {
         ExactJson::Plain(Value::String(_)) => "string",
         ExactJson::Plain(_) => "null",
     };
-    FieldValue { kind, value: value.clone(), change }
+    FieldValue { kind: kind.to_owned(), value: value.clone(), change }
 }
 
 fn stored_kind(value: &Stored<'_>) -> &'static str {

@@ -5,12 +5,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use automerge::{ChangeHash, ChangeMetadata, ROOT, ReadDoc};
+use peat_gateway_api_types::ChangeOrigin;
+pub use peat_gateway_api_types::DocumentChange;
 use peat_gateway_mesh::{json, patches, value_wrapper};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query;
-use serde::Serialize;
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use super::{LoadedDocument, texts};
 use crate::{Call, Error, Reply, Service};
@@ -19,39 +19,6 @@ use crate::{Call, Error, Reply, Service};
 const PAGE_BYTES: usize = 4 << 20;
 /// Time after which a page is cut short. Computing each change's patches takes a pass over the document.
 const PAGE_TIME: Duration = Duration::from_secs(2);
-
-/// Where a change came from.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub(super) struct ChangeOrigin {
-    /// The Automerge change hash, hexadecimal.
-    hash: String,
-    /// The Automerge actor, hexadecimal. Devices choose it at random.
-    actor_id: String,
-    /// The device that sent the change to the gateway, as its author or as a relay. This is the node ID in its
-    /// certificate, or its key if it has none. Null for a change from before cluster version 7.
-    received_from: Option<String>,
-    /// Unix time in ms at which the gateway stored the change; null for a change from before
-    /// cluster version 7.
-    observed_at: Option<u64>,
-}
-
-/// One change of a document.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct DocumentChange {
-    /// The change's position in the document's history, starting at 1.
-    pub number: usize,
-    #[serde(flatten)]
-    origin: ChangeOrigin,
-    /// The writer's commit message; null if there is none.
-    message: Option<String>,
-    /// The hashes of the changes that this change directly depends on.
-    deps: Vec<String>,
-    /// The document's heads after applying this change and all lower-numbered changes.
-    heads: Vec<String>,
-    /// What the writer changed, as in the journal.
-    #[schema(value_type = Vec<Object>)]
-    patches: Box<RawValue>,
-}
 
 impl Service {
     /// Returns a document's changes with numbers less than `before`, newest first.

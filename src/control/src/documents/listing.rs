@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use peat_gateway_api_types::{CollectionCount, DocumentCount};
+pub use peat_gateway_api_types::{DocumentCounts, SummaryView};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::{Reader, query};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::access::{Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
@@ -35,54 +35,6 @@ pub enum Position {
     ByKey(Option<DocumentKey>),
     /// By modification time, then by key, both descending.
     NewestFirst(Option<(u64, DocumentKey)>),
-}
-
-/// A document in a listing.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct SummaryView {
-    /// The document's key: `<collection>:<id>`.
-    pub doc_id: String,
-    /// Unix time in ms of the document's newest event.
-    pub last_modified: u64,
-    /// Whether the document is deleted.
-    pub(crate) deleted: bool,
-    /// Whether devices hold conflicting versions of the document.
-    diverged: bool,
-    /// The document's stored size in bytes, including history.
-    bytes: u64,
-    /// The per-document sequence number of the document's newest event.
-    document_sequence: u64,
-}
-
-/// Counts of matching documents.
-#[derive(Debug, Default, Serialize, ToSchema)]
-pub struct DocumentCounts {
-    #[serde(flatten)]
-    total: DocumentCount,
-    /// Counts for the first 1000 collections, ordered by name.
-    collections: Vec<CollectionCount>,
-}
-
-/// Counts of matching documents in one collection.
-#[derive(Debug, Serialize, ToSchema)]
-struct CollectionCount {
-    /// The part of the keys before the first `:`.
-    collection: String,
-    #[serde(flatten)]
-    count: DocumentCount,
-}
-
-/// The number and size of a set of documents.
-#[derive(Debug, Default, Serialize, ToSchema)]
-struct DocumentCount {
-    /// The number of documents, including deleted ones.
-    documents: u64,
-    /// The number of documents that are deleted.
-    deleted: u64,
-    /// The number of documents that are diverged.
-    diverged: u64,
-    /// The documents' stored size in bytes, including history.
-    bytes: u64,
 }
 
 impl Service {

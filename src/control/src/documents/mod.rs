@@ -6,53 +6,16 @@ pub mod listing;
 pub mod versions;
 
 use automerge::{Automerge, ChangeHash, ReadDoc};
+pub use peat_gateway_api_types::DocumentView;
 use peat_gateway_mesh::{json, value_wrapper};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::{AuditAction, Document};
 use peat_gateway_state::{Reader, query};
-use serde::Serialize;
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
-use self::fields::DocumentField;
-use self::versions::DocumentVersion;
 use super::access::{Operation, Resource, authorize};
 use super::formation_ref::FormationRef;
 use super::{Call, Error, Reply, Service};
-
-/// A document with its content.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct DocumentView {
-    /// The document's key: `<collection>:<id>`.
-    pub(crate) doc_id: String,
-    /// The Automerge heads of the returned content, hexadecimal.
-    pub(crate) heads: Vec<String>,
-    /// The per-document sequence number of the document's newest event.
-    pub(crate) document_sequence: u64,
-    /// Unix time in ms of the document's newest event.
-    pub(crate) last_modified: u64,
-    /// Whether the document is deleted.
-    pub(crate) deleted: bool,
-    /// The document's stored size in bytes, including history.
-    bytes: u64,
-    /// The number of changes in the document's whole history.
-    changes: u64,
-    /// The document's content as JSON; null for a deleted document.
-    #[schema(value_type = Object, nullable)]
-    pub(crate) content: Box<RawValue>,
-    /// Whether devices hold conflicting versions of the document.
-    diverged: bool,
-    /// For a diverged document: each version, the current one first. `form` and `heads` don't
-    /// affect this list.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    versions: Option<Vec<DocumentVersion>>,
-    /// With `fields=true`: each value with its type and origin.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fields: Option<Vec<DocumentField>>,
-    /// Whether the list of fields was truncated.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fields_cut: Option<bool>,
-}
 
 /// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

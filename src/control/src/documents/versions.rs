@@ -1,28 +1,13 @@
 //! The versions of a diverged document, and the devices that hold them.
 
+pub use peat_gateway_api_types::DocumentVersion;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::{ReadError, query};
-use serde::Serialize;
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use super::{LoadedDocument, texts};
 use crate::Error;
-
-/// One version of a diverged document.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct DocumentVersion {
-    /// The version's Automerge heads, hexadecimal.
-    heads: Vec<String>,
-    /// Whether the gateway serves this version as the document's content.
-    current: bool,
-    /// The devices that hold this version: the node ID of each one's certificate, or else its key.
-    held_by: Vec<String>,
-    /// The version's content as JSON; null for a version that is not current and exceeds 64 KiB.
-    #[schema(value_type = Object, nullable, required)]
-    content: Option<Box<RawValue>>,
-}
 
 impl LoadedDocument<'_> {
     /// Returns all versions, the current one first, or `None` if the document is not diverged.

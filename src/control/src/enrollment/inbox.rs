@@ -1,53 +1,17 @@
 //! Lists pending and denied devices across all formations that a caller may read.
 
+use peat_gateway_api_types::FormationInbox;
+pub use peat_gateway_api_types::{InboxCounts, RequestState};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentRequest, Formation};
 use peat_gateway_state::{Reader, query};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::reach::{Bookmark, Reach};
 use crate::{Call, Error, Operation, Page, Reply, Service};
 
-/// The state of a device's enrollment request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum RequestState {
-    /// The request is pending an operator's decision.
-    Waiting,
-    /// An operator denied the device.
-    Denied,
-}
-
 /// An enrollment request with its organization and formation.
 pub type PlacedRequest = (OrgId, AppId, EnrollmentRequest);
-
-/// Counts of pending and denied enrollment requests.
-#[derive(Debug, Default, Serialize, ToSchema)]
-pub struct InboxCounts {
-    /// The number of devices that are pending approval, across all listed formations.
-    waiting: usize,
-    /// The number of denied requests that are still retained.
-    denied: usize,
-    /// The formations that have requests or the policy `Strict`.
-    formations: Vec<FormationInbox>,
-}
-
-/// Counts of pending and denied enrollment requests in one formation.
-#[derive(Debug, Serialize, ToSchema)]
-struct FormationInbox {
-    /// The organization's ID.
-    org_id: String,
-    /// The formation's ID.
-    app_id: String,
-    /// The number of devices that are pending approval.
-    waiting: usize,
-    /// The number of denied requests that are still retained.
-    denied: usize,
-    /// Unix time in ms of the oldest pending request; null if there is none.
-    oldest_requested_at: Option<u64>,
-}
 
 impl Service {
     /// Lists enrollment requests, ordered by organization, formation and key, starting after `after`.

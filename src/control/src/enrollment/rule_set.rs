@@ -3,13 +3,12 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+pub use peat_gateway_api_types::Verdict;
 use peat_gateway_identity::Claims;
 use peat_gateway_identity::rules::{Condition, Truth, Written};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::AdmissionRule;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::{Error, Snapshot};
 
@@ -26,23 +25,6 @@ pub struct Rule {
     pub written: Written,
     /// The condition as it is evaluated.
     pub condition: Condition,
-}
-
-/// Whether the rule matches the claims, or why it doesn't.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-#[schema(as = RuleVerdict)]
-pub enum Verdict {
-    /// The claims satisfy the condition.
-    Matches,
-    /// The claims don't satisfy the condition.
-    NoMatch,
-    /// The rule doesn't match, because a claim that it tests is missing or can't be compared.
-    ClaimMissing,
-    /// The rule is limited to another formation.
-    OtherFormation,
-    /// The rule is limited to another provider.
-    OtherProvider,
 }
 
 /// The input that rules are evaluated against.

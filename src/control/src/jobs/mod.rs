@@ -6,80 +6,25 @@ pub(crate) mod runner;
 
 use std::cmp::Reverse;
 
+use peat_gateway_api_types::JobState;
+pub use peat_gateway_api_types::{JobKind, JobView};
 use peat_gateway_state::audit::{CLUSTER_CHAIN, chain_name};
 use peat_gateway_state::command::{CancelJob, StartJob};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{self, Job, JobProgress, JobTask, KeyRewrap};
 use peat_gateway_state::{Command, Reader, query};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::access::{Operation, Resource, authorize};
 use super::{Call, Error, Kind, Reply, Service, Snapshot, existing_organization, org_id};
 
-/// The type of a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum JobKind {
-    /// Redelivers dead letters.
-    Redrive,
-    /// Re-wraps all secrets under another key.
-    Rewrap,
-    /// Verifies an audit chain by recomputing its hashes.
-    Verify,
-    /// Saves a snapshot on the cluster's members.
-    Backup,
-}
-
-/// Whether a job is running, or how it finished.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-enum JobState {
-    Running,
-    Done,
-    Failed,
-    Cancelled,
-}
-
-/// A job and its progress.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct JobView {
-    /// The job's ID: its owner and the log index at which it started, such as `acme.8412`.
-    pub job_id: String,
-    kind: JobKind,
-    /// The organization that owns the job; null for cluster-level jobs.
-    org_id: Option<String>,
-    /// The sink whose dead letters are redriven; null for other kinds of job.
-    sink_id: Option<String>,
-    state: JobState,
-    /// The number of items to process: dead letters, secrets, audit entries or snapshots.
-    total: u64,
-    /// The number of items that succeeded, including dead letters that were discarded in the meantime.
-    done: u64,
-    /// The number of items that failed.
-    failed: u64,
-    /// Unix time in ms at which the job started.
-    began_at: u64,
-    /// The principal that requested the job; null for a re-wrap.
-    began_by: Option<String>,
-    /// Unix time in ms at which the job was recorded as finished; null until then.
-    finished_at: Option<u64>,
-    /// A human-readable description of the result or the first failure.
-    message: Option<String>,
-    /// Whether the job is running and its kind supports cancellation.
-    cancellable: bool,
-}
-
-impl JobKind {
-    /// Returns the operation required to view this kind of job, and the one required to start or cancel it.
-    fn operations(self, owner: Option<&str>) -> (Operation, Operation) {
-        match self {
-            JobKind::Redrive => (Operation::ReadSink, Operation::UpdateSink),
-            JobKind::Rewrap => (Operation::ReadKeys, Operation::RotateKeys),
-            JobKind::Verify if owner.is_some() => (Operation::ReadAudit, Operation::ReadAudit),
-            JobKind::Verify => (Operation::ReadClusterAudit, Operation::ReadClusterAudit),
-            JobKind::Backup => (Operation::ReadCluster, Operation::SaveSnapshot),
-        }
+/// Returns the operation required to view this kind of job, and the one required to start or cancel it.
+fn operations(kind: JobKind, owner: Option<&str>) -> (Operation, Operation) {
+    match kind {
+        JobKind::Redrive => (Operation::ReadSink, Operation::UpdateSink),
+        JobKind::Rewrap => (Operation::ReadKeys, Operation::RotateKeys),
+        JobKind::Verify if owner.is_some() => (Operation::ReadAudit, Operation::ReadAudit),
+        JobKind::Verify => (Operation::ReadClusterAudit, Operation::ReadClusterAudit),
+        JobKind::Backup => (Operation::ReadCluster, Operation::SaveSnapshot),
     }
 }
 
@@ -106,7 +51,7 @@ impl Service {
         kind: JobKind,
         owner: Option<&str>,
     ) -> Result<Reply<JobView>, Error> {
-        authorize(&call.caller, kind.operations(owner).1, resource(owner))?;
+        authorize(&call.caller, operations(kind, owner).1, resource(owner))?;
         let command = match (kind, owner) {
             (JobKind::Verify, _) => StartJob::Verify(owner.map(org_id).transpose()?),
             (JobKind::Backup, None) => StartJob::Backup,
@@ -130,7 +75,7 @@ impl Service {
     /// Cancels a job. A job that has already finished is returned unchanged.
     pub async fn cancel_job(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
         let ((owner, index), job) = (parts(id), self.job(call, id).await?);
-        authorize(&call.caller, job.value.kind.operations(owner).1, resource(owner))?;
+        authorize(&call.caller, operations(job.value.kind, owner).1, resource(owner))?;
         if job.value.state != JobState::Running {
             return Ok(job);
         }
@@ -179,16 +124,16 @@ async fn visible(
     let org = owner.map(org_id).transpose()?;
     org.iter().try_for_each(|org| existing_organization(&snapshot, org))?;
     let mut jobs = snapshot.read_long(move |reader| all_of(reader, org.as_ref())).await?;
-    jobs.value.retain(|job| call.caller.may(job.kind.operations(owner).0, resource(owner)));
+    jobs.value.retain(|job| call.caller.may(operations(job.kind, owner).0, resource(owner)));
     Ok(jobs)
 }
 
 fn all_of(reader: &dyn Reader, owner: Option<&OrgId>) -> Result<Vec<JobView>, Error> {
     let mut jobs = Vec::new();
     for job in query::jobs(reader, owner)? {
-        jobs.push(JobView::of(query::job_progress(reader, &job)?, job));
+        jobs.push(view(query::job_progress(reader, &job)?, job));
     }
-    jobs.extend(query::key_rewrap(reader)?.filter(|_| owner.is_none()).map(JobView::of_rewrap));
+    jobs.extend(query::key_rewrap(reader)?.filter(|_| owner.is_none()).map(rewrap_view));
     jobs.sort_by_key(|job| Reverse(parts(&job.job_id).1));
     Ok(jobs)
 }
@@ -201,58 +146,55 @@ fn pick(Reply { value, index }: Reply<Vec<JobView>>, id: &str) -> Result<Reply<J
     Ok(Reply { value, index })
 }
 
-impl JobView {
-    fn of(progress: JobProgress, job: Job) -> Self {
-        let (kind, sink_id) = match job.task {
-            JobTask::Redrive { sink_id, .. } => (JobKind::Redrive, Some(sink_id.to_string())),
-            JobTask::Verify(_) => (JobKind::Verify, None),
-            JobTask::Backup => (JobKind::Backup, None),
-        };
-        let state = match progress.state {
-            record::JobState::Running => JobState::Running,
-            record::JobState::Done => JobState::Done,
-            record::JobState::Failed => JobState::Failed,
-            record::JobState::Cancelled => JobState::Cancelled,
-        };
-        Self {
-            job_id: job_id(chain_name(job.org_id.as_ref()), job.index),
-            kind,
-            org_id: job.org_id.map(|org| org.to_string()),
-            sink_id,
-            state,
-            total: job.total,
-            done: progress.done,
-            failed: progress.failed,
-            began_at: job.began_at,
-            began_by: Some(job.began_by),
-            finished_at: job.finished_at,
-            message: progress.message,
-            cancellable: state == JobState::Running && kind != JobKind::Backup,
-        }
+fn view(progress: JobProgress, job: Job) -> JobView {
+    let (kind, sink_id) = match job.task {
+        JobTask::Redrive { sink_id, .. } => (JobKind::Redrive, Some(sink_id.to_string())),
+        JobTask::Verify(_) => (JobKind::Verify, None),
+        JobTask::Backup => (JobKind::Backup, None),
+    };
+    let state = match progress.state {
+        record::JobState::Running => JobState::Running,
+        record::JobState::Done => JobState::Done,
+        record::JobState::Failed => JobState::Failed,
+        record::JobState::Cancelled => JobState::Cancelled,
+    };
+    JobView {
+        job_id: job_id(chain_name(job.org_id.as_ref()), job.index),
+        kind,
+        org_id: job.org_id.map(|org| org.to_string()),
+        sink_id,
+        state,
+        total: job.total,
+        done: progress.done,
+        failed: progress.failed,
+        began_at: job.began_at,
+        began_by: Some(job.began_by),
+        finished_at: job.finished_at,
+        message: progress.message,
+        cancellable: state == JobState::Running && kind != JobKind::Backup,
     }
+}
 
-    /// A re-wrap has its own record. Its first pass does the work; later passes only look for late writes.
-    fn of_rewrap(rewrap: KeyRewrap) -> Self {
-        let looked_at =
-            if rewrap.pass > 1 { rewrap.total } else { rewrap.looked_at.min(rewrap.total) };
-        Self {
-            job_id: job_id(CLUSTER_CHAIN, rewrap.index),
-            kind: JobKind::Rewrap,
-            org_id: None,
-            sink_id: None,
-            state: match (rewrap.finished_at, rewrap.failed) {
-                (None, _) => JobState::Running,
-                (Some(_), 0) => JobState::Done,
-                (Some(_), _) => JobState::Failed,
-            },
-            total: rewrap.total,
-            done: looked_at.saturating_sub(rewrap.failed),
-            failed: rewrap.failed,
-            began_at: rewrap.began_at,
-            began_by: None,
-            finished_at: rewrap.finished_at,
-            message: rewrap.failure,
-            cancellable: false,
-        }
+/// A re-wrap has its own record. Its first pass does the work; later passes only look for late writes.
+fn rewrap_view(rewrap: KeyRewrap) -> JobView {
+    let looked_at = if rewrap.pass > 1 { rewrap.total } else { rewrap.looked_at.min(rewrap.total) };
+    JobView {
+        job_id: job_id(CLUSTER_CHAIN, rewrap.index),
+        kind: JobKind::Rewrap,
+        org_id: None,
+        sink_id: None,
+        state: match (rewrap.finished_at, rewrap.failed) {
+            (None, _) => JobState::Running,
+            (Some(_), 0) => JobState::Done,
+            (Some(_), _) => JobState::Failed,
+        },
+        total: rewrap.total,
+        done: looked_at.saturating_sub(rewrap.failed),
+        failed: rewrap.failed,
+        began_at: rewrap.began_at,
+        began_by: None,
+        finished_at: rewrap.finished_at,
+        message: rewrap.failure,
+        cancellable: false,
     }
 }

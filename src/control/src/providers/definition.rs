@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::invisible_chars::is_hidden;
+pub use peat_gateway_api_types::{ProviderKind, UsedFor};
 use peat_gateway_config::Secret;
 use peat_gateway_identity::{certificate, oidc, saml};
 use peat_gateway_state::record::Provider;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use crate::{Error, Kind};
 
@@ -31,29 +31,6 @@ pub struct Definition {
     pub from_configuration: bool,
     /// The kind and its settings.
     pub protocol: Protocol,
-}
-
-/// What a provider authenticates.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum UsedFor {
-    /// Callers of the API: sign-in and access tokens.
-    People,
-    /// Devices that enroll.
-    Devices,
-}
-
-/// The kind of an identity provider.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum ProviderKind {
-    /// An OpenID Connect provider, which issues tokens.
-    #[default]
-    Oidc,
-    /// A SAML 2.0 provider, which issues signed assertions.
-    Saml,
-    /// Client certificates, such as those of smart cards.
-    Certificate,
 }
 
 /// A kind of provider with its settings.
@@ -91,17 +68,6 @@ pub struct Changes {
     pub client_secret: Option<Secret>,
     /// Kind-specific settings by name. `null` resets a setting to its default.
     pub settings: BTreeMap<String, Value>,
-}
-
-impl ProviderKind {
-    /// Returns the name used in the API and the audit log.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Oidc => "oidc",
-            Self::Saml => "saml",
-            Self::Certificate => "certificate",
-        }
-    }
 }
 
 impl Described {

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_cdc::SinkState;
+use peat_gateway_api_types::{self as api_types, SinkState};
 use peat_gateway_cdc::attempt_log::FAILING_MS_MAX;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::record::{Attempt, Cursor, HaltCause, LetterState, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::{existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
@@ -26,7 +25,7 @@ pub struct Progress {
 }
 
 /// A sink's delivery state and backlog, as reported by the leader every two seconds.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize)]
 pub struct SinkStatus {
     /// The sink's ID.
     pub sink_id: String,
@@ -58,6 +57,27 @@ pub struct SinkStatus {
     pub refused_letters: u64,
     /// The number of documents that have dead letters.
     pub documents_waiting: u64,
+}
+
+impl From<SinkStatus> for api_types::SinkStatus {
+    fn from(status: SinkStatus) -> Self {
+        Self {
+            sink_id: status.sink_id,
+            state: status.state,
+            since: status.since,
+            reason: status.reason,
+            status: status.status,
+            advice: status.advice.map(str::to_owned),
+            next_try_at: status.next_try_at,
+            off_at: status.off_at,
+            catching_up: status.catching_up,
+            behind_events: status.behind_events,
+            behind_seconds: status.behind_seconds,
+            dead_letters: status.dead_letters,
+            refused_letters: status.refused_letters,
+            documents_waiting: status.documents_waiting,
+        }
+    }
 }
 
 impl Service {

@@ -8,7 +8,6 @@
 //!
 //! The left side is computed once per node, on demand. Nothing here runs if there are no watchers.
 
-mod changed;
 mod feed;
 mod paths;
 mod records;
@@ -25,8 +24,8 @@ use super::reach::Reach;
 use super::restored::Restored;
 use super::status::ClusterStatus;
 use super::{Call, Error, Kind, Operation, Reply, Service};
-pub use changed::ChangedPath;
 use feed::Feed;
+pub use peat_gateway_api_types::ChangedPath;
 pub use watcher::Watcher;
 
 /// Changes within this interval are batched into one message.

@@ -4,7 +4,7 @@ use peat_gateway_cluster::Touched;
 use peat_gateway_state::codec::take_text;
 use peat_gateway_state::{ReadError, Reader, Space};
 
-use super::changed::ChangedPath;
+use super::ChangedPath;
 use super::records;
 use crate::access::{Operation, Resource};
 

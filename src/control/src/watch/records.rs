@@ -7,7 +7,7 @@ use peat_gateway_state::record::{
 };
 use peat_gateway_state::{ReadError, Reader, Space};
 
-use super::changed::ChangedPath;
+use super::ChangedPath;
 
 /// A record that clients edit.
 trait EditableRecord: PartialEq {
@@ -66,7 +66,9 @@ fn change<T: EditableRecord>(old: Option<T>, new: Option<T>) -> Option<ChangedPa
     Some(ChangedPath {
         revision: is_edit.then_some(revision),
         by: changed.filter(|_| is_edit).map(|changed| changed.by.clone()),
-        fields: differences.filter_map(|(name, differs)| differs.then_some(name)).collect(),
+        fields: differences
+            .filter_map(|(name, differs)| differs.then(|| name.to_owned()))
+            .collect(),
         ..ChangedPath::default()
     })
 }

@@ -1,0 +1,46 @@
+//! Previews of deletions and of other actions that disconnect devices.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// What a deletion would remove.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[schema(as = DeletionPreview)]
+pub struct Removal {
+    /// The number of formations that would be deleted, each with its root of trust.
+    pub formations: u64,
+    /// The number of valid certificates that would be deleted.
+    pub certificates: u64,
+    /// The number of enrollment tokens that would be deleted.
+    pub tokens: u64,
+    /// The number of devices that are pending approval.
+    pub waiting_devices: u64,
+    /// The number of documents that would be removed, including documents marked as deleted.
+    pub documents: u64,
+    /// The number of sinks that would be deleted, each with its credentials.
+    pub sinks: u64,
+    /// The number of dead letters that would be deleted with their sinks.
+    pub dead_letters: u64,
+    /// The number of events that the slowest affected sink hasn't acknowledged.
+    pub undelivered_events: u64,
+    /// The devices that would be disconnected; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub connected_devices: Vec<AffectedDevice>,
+}
+
+/// A device that an action would disconnect.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct AffectedDevice {
+    /// The formation's ID.
+    pub app_id: String,
+    /// The device's endpoint ID, which is its public key: 64 hexadecimal digits.
+    pub endpoint_id: String,
+    /// The node ID in the device's certificate; null without a certificate, or if the caller may not read certificates.
+    pub node_id: Option<String>,
+    /// The device's last known addresses.
+    pub addresses: Vec<String>,
+    /// False for a device that is offline, and would be rejected when it returns.
+    pub connected: bool,
+    /// Unix time in ms at which the device was last connected, to within a minute.
+    pub last_seen: u64,
+}
