@@ -1,8 +1,8 @@
 //! `sink`: manages the sinks that an organization's changes are delivered to.
 
+mod dead_letters;
 mod delivery;
 pub(super) mod destination;
-mod letters;
 
 use clap::{Args, Subcommand};
 use peat_gateway_config::Process;
@@ -143,7 +143,7 @@ enum Verb {
     },
     /// Inspect, redrive and discard dead letters (events that a sink rejected)
     #[command(subcommand, alias = "letters")]
-    DeadLetters(letters::Verb),
+    DeadLetters(dead_letters::Verb),
 }
 
 const COLUMNS: &[Column] = &[
@@ -174,7 +174,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             .revision(target.if_match)
     };
     let call = match arguments.verb {
-        Verb::DeadLetters(verb) => return letters::run(&session, org, verb).await,
+        Verb::DeadLetters(verb) => return dead_letters::run(&session, org, verb).await,
         Verb::List => {
             let sinks = session.client.list(Call::get(&all)).await?;
             return Ok(output::write(&session.rows(COLUMNS, &sinks))?);
