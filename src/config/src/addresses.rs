@@ -42,11 +42,16 @@ fn in_url(ip: IpAddr) -> String {
     }
 }
 
+/// A list of brokers is empty or malformed. The message omits the list, which may contain a password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("brokers must be a comma-separated list of host:port, without a scheme")]
+pub struct InvalidBrokers;
+
 /// Checks a list of brokers.
 ///
 /// # Errors
-/// An entry is not `host:port`. The error omits the entry, which may contain a password.
-pub fn check_brokers(brokers: &str) -> Result<(), &'static str> {
+/// An entry is not `host:port`.
+pub fn check_brokers(brokers: &str) -> Result<(), InvalidBrokers> {
     let is_address = |broker: &&str| {
         broker.rsplit_once(':').is_some_and(|(host, port)| {
             let is_host = host.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-[]:".contains(&b));
@@ -55,7 +60,7 @@ pub fn check_brokers(brokers: &str) -> Result<(), &'static str> {
     };
     match listed(brokers) {
         brokers if !brokers.is_empty() && brokers.iter().all(is_address) => Ok(()),
-        _ => Err("brokers must be a comma-separated list of host:port, without a scheme"),
+        _ => Err(InvalidBrokers),
     }
 }
 

@@ -83,18 +83,30 @@ pub(super) fn has_scheme(url: &str, schemes: &[&str]) -> bool {
     Url::parse(url).is_ok_and(|url| schemes.contains(&url.scheme()) && url.has_host())
 }
 
+/// Why a token is invalid. The message reveals nothing about the token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TokenError {
+    /// The secret lists too many admin tokens.
+    #[error("the secret has more than {ADMIN_TOKENS_MAX} lines")]
+    TooMany,
+    /// An admin token contains a character other than printable ASCII.
+    #[error("the secret contains characters that are not valid in an HTTP header")]
+    InvalidCharacter,
+    /// A token is short enough to be guessed.
+    #[error("the secret has fewer than {TOKEN_BYTES_MIN} bytes")]
+    TooShort,
+}
+
 /// Validates the admin tokens, one per line.
 ///
 /// # Errors
-/// A description of the problem that reveals nothing about the tokens.
-pub fn check_admin_tokens(tokens: &Secret) -> Result<(), String> {
+/// See [`TokenError`].
+pub fn check_admin_tokens(tokens: &Secret) -> Result<(), TokenError> {
     if tokens.expose().lines().count() > ADMIN_TOKENS_MAX {
-        return Err(format!("the secret has more than {ADMIN_TOKENS_MAX} lines"));
+        return Err(TokenError::TooMany);
     }
     if !tokens.expose().bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)) {
-        return Err(
-            "the secret contains characters that are not valid in an HTTP header".to_owned()
-        );
+        return Err(TokenError::InvalidCharacter);
     }
     tokens.expose().lines().try_for_each(check_token)
 }
@@ -102,14 +114,14 @@ pub fn check_admin_tokens(tokens: &Secret) -> Result<(), String> {
 /// Validates the cluster token.
 ///
 /// # Errors
-/// A description of the problem that reveals nothing about the token.
-pub fn check_cluster_token(token: &Secret) -> Result<(), String> {
+/// The token is too short.
+pub fn check_cluster_token(token: &Secret) -> Result<(), TokenError> {
     check_token(token.expose())
 }
 
-fn check_token(token: &str) -> Result<(), String> {
+fn check_token(token: &str) -> Result<(), TokenError> {
     if token.len() < TOKEN_BYTES_MIN {
-        return Err(format!("the secret has fewer than {TOKEN_BYTES_MIN} bytes"));
+        return Err(TokenError::TooShort);
     }
     Ok(())
 }

@@ -61,8 +61,8 @@ pub(super) fn provider(
         clock_skew_s: None,
         ca_pem,
     };
-    if let Err((field, why)) = provider.tidy() {
-        given.problem(format!("identity.oidc_{field}: {why}"));
+    if let Err(error) = provider.normalize() {
+        given.problem(format!("identity.oidc_{}: {error}", error.field()));
     }
     Some(provider)
 }

@@ -31,10 +31,11 @@ mod tests;
 use std::fmt;
 use std::path::PathBuf;
 
-pub use check::{check_admin_tokens, check_cluster_token};
+pub use check::{TokenError, check_admin_tokens, check_cluster_token};
 pub use components::{Backup, Cdc, Cluster, Gateway, Identity, Keys, Log, Mesh, SECTIONS, Storage};
 pub use flags::Flags;
 pub use network::Network;
+pub use path::PathError;
 pub use path::argument as path_argument;
 pub use path::read as read_path;
 pub use peat_gateway_host::environment::{Environment, Process};

@@ -9,25 +9,37 @@ use std::path::PathBuf;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use peat_gateway_cluster::saved_text::{trim, unquoted};
 
+/// Why a path is invalid. The message completes "… is".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PathError {
+    /// The path is empty.
+    #[error("an empty path")]
+    Empty,
+    /// The path relies on shell expansion.
+    #[error("a path with `~` or `$VAR`, which are not expanded; use the full path")]
+    NeedsExpansion,
+    /// The path contains a control character.
+    #[error("a path that contains a line break or another control character")]
+    ControlCharacter,
+}
+
 /// Parses a path.
 ///
 /// # Errors
-/// The path is empty or relies on shell expansion. The message completes "… is".
-pub fn read(text: &str) -> Result<PathBuf, String> {
+/// See [`PathError`].
+pub fn read(text: &str) -> Result<PathBuf, PathError> {
     let path = unquoted(trim(text));
     if path.is_empty() {
-        return Err("an empty path".to_owned());
+        return Err(PathError::Empty);
     }
     let names_variable = path.split('$').skip(1).any(|name| {
         name.starts_with(|first: char| first.is_ascii_alphabetic() || "_{(".contains(first))
     });
     if path.starts_with('~') || names_variable {
-        return Err(
-            "a path with `~` or `$VAR`, which are not expanded; use the full path".to_owned()
-        );
+        return Err(PathError::NeedsExpansion);
     }
     if path.contains(char::is_control) {
-        return Err("a path that contains a line break or another control character".to_owned());
+        return Err(PathError::ControlCharacter);
     }
     Ok(path.into())
 }
@@ -59,9 +71,9 @@ mod tests {
     #[test]
     fn path_that_needs_shell_expansion_is_rejected() {
         for text in ["~", "~/data", "'~/data'", "$HOME/data", "/srv/${NAME}/data", "/$(hostname)"] {
-            assert!(read(text).unwrap_err().contains("not expanded"), "{text}");
+            assert!(read(text).unwrap_err().to_string().contains("not expanded"), "{text}");
         }
-        assert!(read("/a\nb").unwrap_err().contains("line break"));
-        assert!(read(" ").unwrap_err().contains("empty"));
+        assert!(read("/a\nb").unwrap_err().to_string().contains("line break"));
+        assert!(read(" ").unwrap_err().to_string().contains("empty"));
     }
 }

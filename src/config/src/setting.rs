@@ -89,7 +89,7 @@ impl Value for String {
 impl Value for PathBuf {
     const KIND: Kind = Kind::Text;
     fn parse(text: &str) -> Result<Self, String> {
-        path::read(text)
+        path::read(text).map_err(|error| error.to_string())
     }
 }
 

@@ -5,6 +5,7 @@
 //! replicated state.
 
 pub mod certificate;
+mod compat;
 mod device_code;
 mod error;
 mod fetch;

@@ -208,7 +208,8 @@ impl Vault {
             });
             found.map_err(VaultError::Ca)
         });
-        let client = net::builder(authorities.transpose()?).map_err(VaultError::Proxy)?;
+        let client = net::builder(authorities.transpose()?)
+            .map_err(|error| VaultError::Proxy(error.to_string()))?;
         let address = address.trim_end_matches('/');
         Ok(Self {
             client: client.timeout(PROVIDER_TIMEOUT).build().map_err(VaultError::Client)?,

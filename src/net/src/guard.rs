@@ -12,6 +12,17 @@ use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
 use super::public::is_public;
 
+/// A host has no public address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{host} has no public address; to allow loopback and private networks, set {setting} in \
+     the node's configuration"
+)]
+pub struct PrivateHostError {
+    host: String,
+    setting: &'static str,
+}
+
 /// Resolves names with the system's resolver and drops addresses that aren't public.
 pub struct GuardedResolver {
     /// Disables the filtering.
@@ -33,8 +44,8 @@ impl Resolve for GuardedResolver {
             let allowed: Vec<SocketAddr> =
                 found.into_iter().filter(|a| allow_private || is_public(a.ip())).collect();
             if allowed.is_empty() {
-                let reason = refusal(name.as_str(), setting);
-                return Err(io::Error::new(io::ErrorKind::PermissionDenied, reason).into());
+                let error = PrivateHostError { host: name.as_str().to_owned(), setting };
+                return Err(io::Error::new(io::ErrorKind::PermissionDenied, error).into());
             }
             Ok(Box::new(allowed.into_iter()) as Addrs)
         })
@@ -44,19 +55,14 @@ impl Resolve for GuardedResolver {
 /// Rejects a URL whose host is a non-public IP literal.
 ///
 /// # Errors
-/// Returns a human-readable message if the address isn't public.
-pub fn check_host(url: &Url, setting: &str) -> Result<(), String> {
+/// The address isn't public. The message suggests `setting`, which allows private addresses.
+pub fn check_host(url: &Url, setting: &'static str) -> Result<(), PrivateHostError> {
     let host = url.host_str().unwrap_or_default();
     let literal = host.trim_start_matches('[').trim_end_matches(']');
     match literal.parse::<IpAddr>() {
-        Ok(address) if !is_public(address) => Err(refusal(host, setting)),
+        Ok(address) if !is_public(address) => {
+            Err(PrivateHostError { host: host.to_owned(), setting })
+        }
         _ => Ok(()),
     }
-}
-
-fn refusal(host: &str, setting: &str) -> String {
-    format!(
-        "{host} has no public address; to allow loopback and private networks, set {setting} in \
-         the node's configuration"
-    )
 }

@@ -18,12 +18,16 @@ use peat_gateway_host::environment::{Environment, Process};
 use reqwest::ClientBuilder;
 use rustls::pki_types::CertificateDer;
 
+use self::proxy::ProxyError;
+
 /// Returns a client builder that trusts only the CAs in `authorities`, or the system trust store if it is
 /// `None`.
 ///
 /// # Errors
 /// A proxy environment variable is invalid.
-pub fn builder(authorities: Option<Vec<CertificateDer<'static>>>) -> Result<ClientBuilder, String> {
+pub fn builder(
+    authorities: Option<Vec<CertificateDer<'static>>>,
+) -> Result<ClientBuilder, ProxyError> {
     let proxies = proxy::read(&Process.variables())?;
     let client = reqwest::Client::builder()
         .tls_backend_preconfigured(trust::settings(authorities))

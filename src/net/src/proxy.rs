@@ -11,17 +11,31 @@ use reqwest::{NoProxy, Proxy, Url};
 /// Every form of the local host that remains after URL normalization.
 const OWN: &str = "localhost,localhost.,127.0.0.0/8,0.0.0.0,::1,::,::ffff:7f00:0/104";
 
+/// A proxy URL is invalid. The message omits the URL, which may contain a password.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ProxyError {
+    /// A standard proxy variable is invalid.
+    #[error("the variable {name} is not a valid proxy URL")]
+    Variable {
+        /// The variable's name, in lowercase.
+        name: &'static str,
+    },
+    /// The webhook proxy setting is invalid.
+    #[error("the setting PEAT_WEBHOOK_PROXY is not a valid proxy URL")]
+    WebhookSetting,
+}
+
 /// Reads the proxies configured in the environment.
 ///
 /// # Errors
-/// A variable isn't a valid URL. The message omits the value, which may contain a password.
-pub(crate) fn read(variables: &BTreeMap<String, String>) -> Result<Vec<Proxy>, String> {
+/// A variable isn't a valid URL.
+pub(crate) fn read(variables: &BTreeMap<String, String>) -> Result<Vec<Proxy>, ProxyError> {
     let direct = NoProxy::from_string(&direct(value(variables, "no_proxy").unwrap_or_default()));
     let mut proxies = Vec::new();
     for name in ["http_proxy", "https_proxy"] {
         let make = if name == "http_proxy" { Proxy::http } else { Proxy::https };
         let Some((name, url)) = named(variables, name)? else { continue };
-        let proxy = make(url).map_err(|_| no_url(name))?;
+        let proxy = make(url).map_err(|_| ProxyError::Variable { name })?;
         proxies.push(proxy.no_proxy(direct.clone()));
     }
     Ok(proxies)
@@ -33,7 +47,9 @@ pub(crate) fn read(variables: &BTreeMap<String, String>) -> Result<Vec<Proxy>, S
 /// # Errors
 /// Same as [`read`].
 #[cfg(feature = "aws-kms")]
-pub fn for_https(variables: &BTreeMap<String, String>) -> Result<Option<(Url, String)>, String> {
+pub fn for_https(
+    variables: &BTreeMap<String, String>,
+) -> Result<Option<(Url, String)>, ProxyError> {
     let proxy = named(variables, "https_proxy")?;
     let list = direct(value(variables, "no_proxy").unwrap_or_default());
     Ok(proxy.map(|(_, url)| (url, list)))
@@ -43,34 +59,29 @@ pub fn for_https(variables: &BTreeMap<String, String>) -> Result<Option<(Url, St
 /// bypass it unless listed, because a webhook proxy may front other receivers.
 ///
 /// # Errors
-/// The text isn't a valid URL. The message omits the text, which may contain a password.
+/// The text isn't a valid URL.
 #[cfg(feature = "webhook")]
 pub fn for_webhooks(
     text: &str,
     variables: &BTreeMap<String, String>,
-) -> Result<(String, Proxy), String> {
-    let unusable = || "the setting PEAT_WEBHOOK_PROXY is not a valid proxy URL".to_owned();
-    let url = url(text).ok_or_else(unusable)?;
-    let host = url.host_str().ok_or_else(unusable)?.to_owned();
-    let proxy = Proxy::all(url).map_err(|_| unusable())?;
+) -> Result<(String, Proxy), ProxyError> {
+    let url = url(text).ok_or(ProxyError::WebhookSetting)?;
+    let host = url.host_str().ok_or(ProxyError::WebhookSetting)?.to_owned();
+    let proxy = Proxy::all(url).map_err(|_| ProxyError::WebhookSetting)?;
     let list = listed(value(variables, "no_proxy").unwrap_or_default());
     Ok((host, proxy.no_proxy(NoProxy::from_string(&list))))
 }
 
 /// Returns the proxy in a variable, falling back to `all_proxy`, along with the name of the variable used.
-fn named<'n>(
+fn named(
     variables: &BTreeMap<String, String>,
-    name: &'n str,
-) -> Result<Option<(&'n str, Url)>, String> {
+    name: &'static str,
+) -> Result<Option<(&'static str, Url)>, ProxyError> {
     let mut named = [name, "all_proxy"]
         .into_iter()
         .filter_map(|name| value(variables, name).map(|text| (name, text)));
     let Some((name, text)) = named.next() else { return Ok(None) };
-    url(text).map(|url| Some((name, url))).ok_or_else(|| no_url(name))
-}
-
-fn no_url(name: &str) -> String {
-    format!("the variable {name} is not a valid proxy URL")
+    url(text).map(|url| Some((name, url))).ok_or(ProxyError::Variable { name })
 }
 
 /// Returns a variable by its lowercase name, falling back to uppercase. Returns `None` if it is empty.
@@ -198,7 +209,8 @@ mod tests {
 
     #[test]
     fn invalid_proxy_url_is_rejected_without_revealing_it() {
-        let refused = read(&variables(&[("https_proxy", "http://user:canary@:0")])).unwrap_err();
+        let refused =
+            read(&variables(&[("https_proxy", "http://user:canary@:0")])).unwrap_err().to_string();
         assert!(refused.contains("https_proxy") && !refused.contains("canary"), "{refused}");
     }
 }

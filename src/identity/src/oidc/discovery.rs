@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::claims::quoted;
 use super::keys::Key;
-use super::{Settings, check_url};
+use super::{Settings, parse_secure_url};
 use crate::{Error, Fetcher};
 
 /// Maximum size of a provider's response in bytes. A larger response is rejected.
@@ -154,5 +154,5 @@ pub(super) fn endpoint<'u>(url: Option<&'u str>, purpose: &str) -> Result<&'u st
     let unusable =
         |why| Error::Misconfigured(format!("the provider's endpoint for {purpose} {why}"));
     let url = url.ok_or_else(|| unusable("is missing from its discovery document".to_owned()))?;
-    check_url(url).map(|_| url).map_err(unusable)
+    parse_secure_url(url).map(|_| url).map_err(|error| unusable(error.to_string()))
 }

@@ -26,8 +26,11 @@ mod token;
 
 #[cfg(feature = "oidc")]
 pub use checker::Checker;
-pub use settings::{Settings, check_url};
+pub use settings::{Settings, SettingsError, UrlError, parse_secure_url};
 pub use token::{Logout, Token};
+
+#[doc(hidden)]
+pub use crate::compat::check_url;
 
 /// The values that bind a provider's response to the browser that started the sign-in. All except
 /// `redirect_uri` must be unguessable.

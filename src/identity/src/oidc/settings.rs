@@ -1,6 +1,7 @@
 //! The settings of an OpenID provider, and their validation.
 
 use std::net::IpAddr;
+use std::str::FromStr;
 
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
@@ -42,17 +43,62 @@ pub struct Settings {
     pub ca_pem: Option<String>,
 }
 
+/// Why the settings are invalid. The message completes a sentence that starts with [`SettingsError::field`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SettingsError {
+    /// The issuer URL is malformed or insecure.
+    #[error(transparent)]
+    IssuerUrl(#[from] UrlError),
+    /// The issuer URL has a query or a fragment.
+    #[error("must have no query and no fragment")]
+    IssuerQueryOrFragment,
+    /// A value is empty or contains only whitespace.
+    #[error("must not be blank")]
+    Blank {
+        /// The name of the blank field.
+        field: &'static str,
+    },
+    /// The clock skew tolerance exceeds the maximum.
+    #[error("must be at most {CLOCK_SKEW_S_MAX}")]
+    ClockSkewTooLarge,
+}
+
+impl SettingsError {
+    /// Returns the name of the invalid field.
+    pub fn field(&self) -> &'static str {
+        match self {
+            Self::IssuerUrl(_) | Self::IssuerQueryOrFragment => "issuer_url",
+            Self::Blank { field } => field,
+            Self::ClockSkewTooLarge => "clock_skew_s",
+        }
+    }
+}
+
+/// Why secrets can't be sent to a URL. The message completes the sentence "the URL …".
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    /// The text is not a URL.
+    #[error("must begin with https:// ({0})")]
+    Malformed(<Url as FromStr>::Err),
+    /// The URL is neither HTTPS nor HTTP to loopback.
+    #[error("must begin with https://; plain http is for loopback only")]
+    Insecure,
+    /// The URL contains a user name or password.
+    #[error("must not contain a user name or password")]
+    HasCredentials,
+}
+
 impl Settings {
     /// Strips stray pasted characters from the values, and validates the settings.
     ///
     /// # Errors
-    /// The invalid field and the reason.
-    pub fn tidy(&mut self) -> Result<(), (&'static str, String)> {
+    /// See [`SettingsError`].
+    pub fn normalize(&mut self) -> Result<(), SettingsError> {
         let issuer = self.issuer_url.trim().trim_end_matches("/.well-known/openid-configuration");
         self.issuer_url = issuer.to_owned();
-        let url = check_url(&self.issuer_url).map_err(|why| ("issuer_url", why))?;
+        let url = parse_secure_url(&self.issuer_url)?;
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(("issuer_url", "must have no query and no fragment".to_owned()));
+            return Err(SettingsError::IssuerQueryOrFragment);
         }
         for (field, texts) in [
             ("client_id", std::slice::from_mut(&mut self.client_id)),
@@ -64,12 +110,12 @@ impl Settings {
             for text in texts {
                 *text = text.trim().to_owned();
                 if text.is_empty() {
-                    return Err((field, "must not be blank".to_owned()));
+                    return Err(SettingsError::Blank { field });
                 }
             }
         }
         if self.clock_skew_s > Some(CLOCK_SKEW_S_MAX) {
-            return Err(("clock_skew_s", format!("must be at most {CLOCK_SKEW_S_MAX}")));
+            return Err(SettingsError::ClockSkewTooLarge);
         }
         Ok(())
     }
@@ -97,17 +143,17 @@ impl Settings {
 /// Parses a URL and checks that it is safe to send secrets to.
 ///
 /// # Errors
-/// A message that completes the sentence "the URL …".
-pub fn check_url(text: &str) -> Result<Url, String> {
-    let url = Url::parse(text).map_err(|error| format!("must begin with https:// ({error})"))?;
+/// See [`UrlError`].
+pub fn parse_secure_url(text: &str) -> Result<Url, UrlError> {
+    let url = Url::parse(text).map_err(UrlError::Malformed)?;
     let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     let is_loopback =
         host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
     if !(url.scheme() == "https" || (url.scheme() == "http" && is_loopback)) {
-        return Err("must begin with https://; plain http is for loopback only".to_owned());
+        return Err(UrlError::Insecure);
     }
     if !url.username().is_empty() || url.password().is_some() {
-        return Err("must not contain a user name or password".to_owned());
+        return Err(UrlError::HasCredentials);
     }
     Ok(url)
 }

@@ -52,6 +52,48 @@ pub struct Written {
     present: Option<bool>,
 }
 
+/// Why a condition is malformed. The message locates the malformed part, as in `all[1]: …`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConditionError {
+    /// The condition exceeds the maximum nesting depth.
+    #[error("conditions may be nested at most {DEPTH_MAX} levels deep")]
+    TooDeep,
+    /// A list of conditions is empty.
+    #[error("`{operator}` needs at least one condition")]
+    EmptyList {
+        /// `all` or `any`.
+        operator: &'static str,
+    },
+    /// A condition in a list is malformed.
+    #[error("{operator}[{index}]: {error}")]
+    InList {
+        /// `all` or `any`.
+        operator: &'static str,
+        /// The zero-based position in the list.
+        index: usize,
+        /// The error in that condition.
+        error: Box<ConditionError>,
+    },
+    /// The condition inside `not` is malformed.
+    #[error("not: {0}")]
+    InNot(Box<ConditionError>),
+    /// The claim's path is empty or too long.
+    #[error("the name of a claim must be 1 to {PATH_BYTES_MAX} bytes")]
+    ClaimLength,
+    /// The condition has no operator, or more than one.
+    #[error(
+        "expected one of `all`, `any` and `not`, or `claim` with one of `equals`, `one_of`, \
+         `starts_with`, `ends_with`, `at_least`, `at_most` and `present`"
+    )]
+    NotOneOperator,
+    /// `present` is `false`.
+    #[error("`present` must be true: a missing claim never meets a condition")]
+    PresentIsFalse,
+    /// A claim is compared with a blank or non-scalar value, or with an empty list.
+    #[error("a claim must be compared with a number, a boolean or a non-blank string")]
+    InvalidOperand,
+}
+
 impl Written {
     /// Returns the condition that a claim equals a value.
     pub fn equality(claim: String, value: String) -> Self {
@@ -66,43 +108,51 @@ impl Written {
     /// Validates the written condition, and converts it for evaluation.
     ///
     /// # Errors
-    /// A message that locates the malformed part, as in `all[1]: …`.
-    pub fn checked(&self) -> Result<Condition, String> {
+    /// See [`ConditionError`].
+    pub fn compile(&self) -> Result<Condition, ConditionError> {
         self.node(1).map(Condition)
     }
 
-    fn node(&self, depth: usize) -> Result<Node, String> {
+    fn node(&self, depth: usize) -> Result<Node, ConditionError> {
         if depth > DEPTH_MAX {
-            return Err(format!("conditions may be nested at most {DEPTH_MAX} levels deep"));
+            return Err(ConditionError::TooDeep);
         }
-        let parts = |name: &str, parts: &[Written]| {
+        let parts = |operator: &'static str, parts: &[Written]| {
             if parts.is_empty() {
-                return Err(format!("`{name}` needs at least one condition"));
+                return Err(ConditionError::EmptyList { operator });
             }
-            let nodes = parts.iter().map(|part| part.node(depth + 1)).enumerate();
-            nodes.map(|(at, node)| node.map_err(|why| format!("{name}[{at}]: {why}"))).collect()
+            let nodes = parts.iter().enumerate().map(|(index, part)| {
+                let node = part.node(depth + 1).map_err(Box::new);
+                node.map_err(|error| ConditionError::InList { operator, index, error })
+            });
+            nodes.collect()
         };
-        match (&self.all, &self.any, &self.not, self.claim.as_deref().map(str::trim), &self.tests()?[..]) {
+        match (
+            &self.all,
+            &self.any,
+            &self.not,
+            self.claim.as_deref().map(str::trim),
+            &self.tests()?[..],
+        ) {
             (Some(all), None, None, None, []) => parts("all", all).map(Node::All),
             (None, Some(any), None, None, []) => parts("any", any).map(Node::Any),
             (None, None, Some(inner), None, []) => {
-                Ok(Node::Not(Box::new(inner.node(depth + 1).map_err(|why| format!("not: {why}"))?)))
+                let node = inner.node(depth + 1).map_err(Box::new);
+                Ok(Node::Not(Box::new(node.map_err(ConditionError::InNot)?)))
             }
             (None, None, None, Some(path), [test]) => {
                 if path.is_empty() || path.len() > PATH_BYTES_MAX {
-                    return Err(format!("the name of a claim must be 1 to {PATH_BYTES_MAX} bytes"));
+                    return Err(ConditionError::ClaimLength);
                 }
                 Ok(Node::Claim { path: path.to_owned(), test: test.clone() })
             }
-            _ => Err("expected one of `all`, `any` and `not`, or `claim` with one of `equals`, `one_of`, \
-                      `starts_with`, `ends_with`, `at_least`, `at_most` and `present`"
-                .to_owned()),
+            _ => Err(ConditionError::NotOneOperator),
         }
     }
 
-    fn tests(&self) -> Result<Vec<Test>, &'static str> {
+    fn tests(&self) -> Result<Vec<Test>, ConditionError> {
         if self.present == Some(false) {
-            return Err("`present` must be true: a missing claim never meets a condition");
+            return Err(ConditionError::PresentIsFalse);
         }
         let filled = |text: &str| (!text.trim().is_empty()).then(|| text.to_owned());
         let one_of = |values: &[Value]| {
@@ -116,8 +166,7 @@ impl Written {
             self.ends_with.as_deref().map(|end| filled(end).map(Test::EndsWith)),
         ];
         let tests: Option<Vec<_>> = compared.into_iter().flatten().collect();
-        let mut tests = tests
-            .ok_or("a claim must be compared with a number, a boolean or a non-blank string")?;
+        let mut tests = tests.ok_or(ConditionError::InvalidOperand)?;
         tests.extend(self.at_least.map(Test::AtLeast));
         tests.extend(self.at_most.map(Test::AtMost));
         tests.extend(self.present.map(|_| Test::Present));

@@ -9,7 +9,7 @@ mod json;
 use std::fmt;
 
 pub use evaluate::Truth;
-pub use json::Written;
+pub use json::{ConditionError, Written};
 
 /// A validated condition. It is built from [`Written`], and displays as human-readable text.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,12 +5,14 @@ use peat_gateway_identity::rules::Truth::{False, True, Unknown};
 use peat_gateway_identity::rules::{Condition, Written};
 use proptest::prelude::{ProptestConfig, Strategy, prop_assert_eq, prop_oneof, proptest};
 use proptest::test_runner::RngSeed;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::support::assert_says;
 
 fn condition(written: &Value) -> Result<Condition, String> {
-    serde_json::from_value::<Written>(written.clone()).map_err(|error| error.to_string())?.checked()
+    let written = Written::deserialize(written).map_err(|error| error.to_string())?;
+    written.compile().map_err(|error| error.to_string())
 }
 
 #[test]

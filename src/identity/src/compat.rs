@@ -1,0 +1,27 @@
+//! Functions that earlier releases exported. New code should use their replacements, which return typed errors.
+
+use reqwest::Url;
+
+use crate::oidc::{Settings, parse_secure_url};
+use crate::rules::{Condition, Written};
+
+/// Replaced by [`parse_secure_url`].
+pub fn check_url(text: &str) -> Result<Url, String> {
+    parse_secure_url(text).map_err(|error| error.to_string())
+}
+
+impl Settings {
+    /// Replaced by [`Settings::normalize`].
+    #[doc(hidden)]
+    pub fn tidy(&mut self) -> Result<(), (&'static str, String)> {
+        self.normalize().map_err(|error| (error.field(), error.to_string()))
+    }
+}
+
+impl Written {
+    /// Replaced by [`Written::compile`].
+    #[doc(hidden)]
+    pub fn checked(&self) -> Result<Condition, String> {
+        self.compile().map_err(|error| error.to_string())
+    }
+}
