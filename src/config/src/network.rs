@@ -1,39 +1,35 @@
 //! IP addresses and networks, such as `192.0.2.7` and `10.0.0.0/8`.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
+
+use ipnet::Ipv6Net;
 
 use super::setting::{Kind, Value};
 
 /// A CIDR block. An IPv4 address and its IPv4-mapped IPv6 form are equivalent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network {
-    address: u128,
-    /// Prefix length in bits.
-    prefix_bits: u32,
-}
+pub struct Network(Ipv6Net);
 
 impl Network {
     /// Returns whether the network contains the address.
     pub fn contains(self, address: IpAddr) -> bool {
-        let differing = self.address ^ bits(address);
-        // A zero-length prefix matches everything, but shifting by the full width would overflow.
-        differing.checked_shr(u128::BITS - self.prefix_bits).unwrap_or(0) == 0
+        self.0.contains(&to_ipv6(address))
     }
 }
 
 impl From<IpAddr> for Network {
     fn from(address: IpAddr) -> Self {
-        Self { address: bits(address), prefix_bits: u128::BITS }
+        Self(to_ipv6(address).into())
     }
 }
 
-/// Returns the bits of the address in its IPv6 form.
-fn bits(address: IpAddr) -> u128 {
+/// Returns the address in its IPv6 form.
+fn to_ipv6(address: IpAddr) -> Ipv6Addr {
     match address {
-        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(address) => address.to_bits(),
+        IpAddr::V4(address) => address.to_ipv6_mapped(),
+        IpAddr::V6(address) => address,
     }
 }
 
@@ -51,17 +47,18 @@ impl FromStr for Network {
     type Err = NotANetwork;
 
     fn from_str(text: &str) -> Result<Self, NotANetwork> {
+        // `ipnet`'s own parser requires a prefix length, and has its own rules for leading zeros.
         let (address, length) = match text.split_once('/') {
             Some((address, length)) => (address, Some(length)),
             None => (text, None),
         };
         let address: IpAddr = address.parse().map_err(|_| NotANetwork)?;
-        let length_max = if address.is_ipv4() { 32 } else { 128 };
+        let length_max: u8 = if address.is_ipv4() { 32 } else { 128 };
         let length = length.map_or(Ok(length_max), str::parse).map_err(|_| NotANetwork)?;
         if length > length_max {
             return Err(NotANetwork);
         }
-        Ok(Self { address: bits(address), prefix_bits: u128::BITS - length_max + length })
+        Ipv6Net::new(to_ipv6(address), 128 - length_max + length).map(Self).map_err(|_| NotANetwork)
     }
 }
 
