@@ -1,8 +1,9 @@
 //! Caches the latest response from each revocation source, and keeps it while the source is unreachable.
 
-use std::collections::HashMap;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use lru::LruCache;
 use tokio::sync::OnceCell;
 
 /// Minimum delay before retrying a source, so that a disconnected site doesn't hit a timeout on every request.
@@ -45,9 +46,9 @@ pub(super) struct CachedResult<T> {
 }
 
 pub(super) struct Cache<T> {
-    slots: Mutex<HashMap<String, Slot<T>>>,
-    /// Maximum number of cached sources. Beyond this, the least recently queried source is evicted.
-    slots_max: usize,
+    /// Ordered by the last request to each source, not by cache hits. If the cache is full, the least recently
+    /// queried source is evicted.
+    slots: Mutex<LruCache<String, Slot<T>>>,
     refresh_ms: u64,
 }
 
@@ -77,8 +78,8 @@ impl<T: Clone> Slot<T> {
 }
 
 impl<T: Clone> Cache<T> {
-    pub(super) fn new(slots_max: usize, refresh_ms: u64) -> Self {
-        Self { slots: Mutex::default(), slots_max, refresh_ms }
+    pub(super) fn new(slots_max: NonZeroUsize, refresh_ms: u64) -> Self {
+        Self { slots: Mutex::new(LruCache::sparse(slots_max)), refresh_ms }
     }
 
     /// Returns the cached response for `key`. Runs `ask` first if the entry is due for a refresh.
@@ -102,17 +103,12 @@ impl<T: Clone> Cache<T> {
 
     fn slot(&self, key: String, now_ms: u64) -> Slot<T> {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
-        if slots.len() >= self.slots_max && !slots.contains_key(&key) {
-            let oldest = slots.iter().min_by_key(|(_, slot)| slot.asked_at_ms);
-            if let Some(oldest) = oldest.map(|(key, _)| key.clone()) {
-                slots.remove(&oldest);
-            }
-        }
-        let fresh = |earlier| Slot { asked_at_ms: now_ms, request: Arc::default(), earlier };
-        let slot = slots.entry(key).or_insert_with(|| fresh(None));
-        if slot.is_due(now_ms, self.refresh_ms) {
-            *slot = fresh(slot.newest());
-        }
-        slot.clone()
+        let earlier = match slots.peek(&key) {
+            Some(slot) if !slot.is_due(now_ms, self.refresh_ms) => return slot.clone(),
+            due => due.and_then(Slot::newest),
+        };
+        let slot = Slot { asked_at_ms: now_ms, request: Arc::default(), earlier };
+        slots.put(key, slot.clone());
+        slot
     }
 }

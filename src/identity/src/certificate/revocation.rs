@@ -7,6 +7,7 @@
 //! A "revoked" response stops the search regardless of its age. A "good" response stops it only if the source is
 //! reachable and the response is current.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use rustls::pki_types::CertificateRevocationListDer;
@@ -20,10 +21,10 @@ use crate::{Error, Fetcher, Finding};
 
 /// How long an OCSP response is cached before the responder is queried again.
 const OCSP_REFRESH_MS: u64 = 5 * 60_000;
-const OCSP_ANSWERS_MAX: usize = 10_000;
+const OCSP_ANSWERS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
 /// How long a CRL is cached before it is fetched again.
 const LIST_REFRESH_MS: u64 = 3_600_000;
-const LISTS_MAX: usize = 32;
+const LISTS_MAX: NonZeroUsize = NonZeroUsize::new(32).expect("not zero");
 /// Maximum number of CRL URLs. Settings with more are rejected; a certificate's extra URLs are ignored.
 const LIST_URLS_MAX: usize = 8;
 
