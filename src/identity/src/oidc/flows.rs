@@ -1,18 +1,15 @@
 //! The flows for obtaining an ID token: authorization code with PKCE, and device code.
 
-use openidconnect::core::{CoreAuthenticationFlow, CoreClient};
-use openidconnect::url::{ParseError, form_urlencoded};
-use openidconnect::{
-    AuthUrl, ClientId, CsrfToken, IssuerUrl, JsonWebKeySet, Nonce, PkceCodeChallenge,
-    PkceCodeVerifier, RedirectUrl, Scope,
-};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
-use reqwest::{RequestBuilder, StatusCode};
+use reqwest::{RequestBuilder, StatusCode, Url};
+use sha2::{Digest, Sha256};
 
 use super::claims::quoted;
 use super::discovery::{ANSWER_BYTES_MAX, Metadata, endpoint};
 use super::token::text;
-use super::{Attempt, Checker};
+use super::{Attempt, Checker, Settings};
 use crate::{Claims, DeviceCode, Error, Identity, Polled};
 
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
@@ -40,22 +37,7 @@ impl Checker {
     pub async fn begin(&self, attempt: &Attempt) -> Result<String, Error> {
         let metadata = &self.discovery.current().await?.metadata;
         let page = endpoint(metadata.authorization_endpoint.as_deref(), "signing in")?;
-        let malformed =
-            |error: ParseError| Error::Misconfigured(format!("a URL is malformed: {error}"));
-        let issuer = IssuerUrl::new(self.settings.issuer_url.clone()).map_err(malformed)?;
-        let client_id = ClientId::new(self.settings.client_id.clone());
-        let client = CoreClient::new(client_id, issuer, JsonWebKeySet::default())
-            .set_auth_uri(AuthUrl::new(page.to_owned()).map_err(malformed)?)
-            .set_redirect_uri(RedirectUrl::new(attempt.redirect_uri.clone()).map_err(malformed)?);
-        let (state, nonce) =
-            (CsrfToken::new(attempt.state.clone()), Nonce::new(attempt.nonce.clone()));
-        let verifier = PkceCodeVerifier::new(hex::encode(attempt.verifier));
-        let (url, ..) = client
-            .authorize_url(CoreAuthenticationFlow::AuthorizationCode, || state, || nonce)
-            .add_scopes(self.scopes().into_iter().map(|scope| Scope::new(scope.to_owned())))
-            .set_pkce_challenge(PkceCodeChallenge::from_code_verifier_sha256(&verifier))
-            .url();
-        Ok(url.into())
+        authorization_url(page, &self.settings, attempt).map(String::from)
     }
 
     /// Redeems the authorization code from the callback. `issuer` is the response's `iss` parameter (RFC 9207).
@@ -81,8 +63,8 @@ impl Checker {
     pub async fn begin_device_code(&self) -> Result<DeviceCode, Error> {
         let metadata = &self.discovery.current().await?.metadata;
         let url = endpoint(metadata.device_authorization_endpoint.as_deref(), "device codes")?;
-        let scope = format!("openid {}", self.scopes().join(" "));
-        let answer = self.post(metadata, url, &[("scope", scope.trim_end())]).await??;
+        let answer =
+            self.post(metadata, url, &[("scope", scope(&self.settings).as_str())]).await??;
         serde_json::from_value(answer.into())
             .map_err(|_| Error::Misconfigured(format!("{url} did not return a device code")))
     }
@@ -101,14 +83,6 @@ impl Checker {
             Err(denial) if denial.code == "authorization_pending" => Ok(Polled::Pending),
             Err(denial) if denial.code == "slow_down" => Ok(Polled::SlowDown),
             Err(denial) => Err(denial.into()),
-        }
-    }
-
-    /// Returns the scopes other than `openid`.
-    fn scopes(&self) -> Vec<&str> {
-        match self.settings.scopes.as_slice() {
-            [] => vec!["profile", "email"],
-            given => given.iter().map(String::as_str).filter(|scope| *scope != "openid").collect(),
         }
     }
 
@@ -221,5 +195,73 @@ impl Checker {
             return Err(Error::Unavailable(format!("{url} returned {status}")));
         }
         Ok((status, serde_json::from_slice(&body).ok()))
+    }
+}
+
+/// Builds an authentication request (OpenID Connect Core §3.1.2.1) with a PKCE challenge (RFC 7636 §4.2). Any
+/// query that the endpoint already has is preserved.
+fn authorization_url(endpoint: &str, settings: &Settings, attempt: &Attempt) -> Result<Url, Error> {
+    let parse = |url: &str| {
+        Url::parse(url)
+            .map_err(|error| Error::Misconfigured(format!("a URL is malformed: {error}")))
+    };
+    let mut url = parse(endpoint)?;
+    // The redirect URI is validated but not normalized, because providers compare it as a string.
+    parse(&attempt.redirect_uri)?;
+    let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(hex::encode(attempt.verifier)));
+    url.query_pairs_mut()
+        .append_pair("response_type", "code")
+        .append_pair("client_id", &settings.client_id)
+        .append_pair("state", &attempt.state)
+        .append_pair("code_challenge", &challenge)
+        .append_pair("code_challenge_method", "S256")
+        .append_pair("redirect_uri", &attempt.redirect_uri)
+        .append_pair("scope", &scope(settings))
+        .append_pair("nonce", &attempt.nonce);
+    Ok(url)
+}
+
+/// Returns the `scope` parameter, which always starts with `openid`.
+fn scope(settings: &Settings) -> String {
+    let mut scopes = vec!["openid"];
+    match settings.scopes.as_slice() {
+        [] => scopes.extend(["profile", "email"]),
+        configured => {
+            scopes.extend(configured.iter().map(String::as_str).filter(|scope| *scope != "openid"));
+        }
+    }
+    scopes.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn authorization_url_has_a_pkce_challenge_and_keeps_the_query_of_the_endpoint() {
+        let settings = Settings { client_id: "a&b".to_owned(), ..Settings::default() };
+        let attempt = Attempt {
+            redirect_uri: "https://gw.example".to_owned(),
+            state: "s".to_owned(),
+            nonce: "n".to_owned(),
+            verifier: [7; 32],
+        };
+        let url = authorization_url("https://idp.example/auth?p=1", &settings, &attempt).unwrap();
+        assert_eq!(
+            url.as_str(),
+            "https://idp.example/auth?p=1&response_type=code&client_id=a%26b&state=s\
+             &code_challenge=GWfA_a7QuPJhjTsfSp-FQe0xVQWswm9aQfOC2ovdmVQ&code_challenge_method=S256\
+             &redirect_uri=https%3A%2F%2Fgw.example&scope=openid+profile+email&nonce=n"
+        );
+    }
+
+    #[test]
+    fn openid_scope_is_requested_exactly_once() {
+        let scope_of = |scopes: &[&str]| {
+            let scopes = scopes.iter().map(|scope| (*scope).to_owned()).collect();
+            scope(&Settings { scopes, ..Settings::default() })
+        };
+        assert_eq!(scope_of(&["openid"]), "openid");
+        assert_eq!(scope_of(&["groups", "openid"]), "openid groups");
     }
 }
