@@ -293,38 +293,26 @@ fn key_file_is_created_once_and_restricted_to_its_owner() {
     assert!(matches!(Kek::load(&missing), Err(KekFileError::File { action: "open", .. })));
 }
 
-/// A small pseudorandom number generator. Tests print its seed.
-struct Xorshift(u64);
-
-impl Xorshift {
-    fn roll(&mut self, sides: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 % sides as u64) as usize
-    }
-}
-
 #[tokio::test]
 async fn no_mutation_of_an_envelope_decrypts_or_panics() {
-    let seed = getrandom::u64().unwrap() | 1;
+    let seed = fastrand::u64(..);
     eprintln!("seed {seed}");
-    let mut dice = Xorshift(seed);
+    let mut random = fastrand::Rng::with_seed(seed);
     let rings = [Keyring::local(kek()), Keyring::plaintext()];
     let unsealed = rings[1].seal(&binding(), SECRET).await.unwrap();
     let samples = [bytes(GOLDEN_V2), bytes(GOLDEN_V1), unsealed];
     let end = Instant::now() + FUZZ;
     while Instant::now() < end {
-        let mut blob = samples[dice.roll(samples.len())].clone();
-        for _ in 0..=dice.roll(4) {
+        let mut blob = samples[random.usize(..samples.len())].clone();
+        for _ in 0..=random.usize(..4) {
             if blob.is_empty() {
                 break;
             }
-            let at = dice.roll(blob.len());
-            match dice.roll(5) {
-                0 => blob[at] = dice.roll(256) as u8,
+            let at = random.usize(..blob.len());
+            match random.usize(..5) {
+                0 => blob[at] = random.u8(..),
                 1 => blob.truncate(at),
-                2 => blob.insert(at, dice.roll(256) as u8),
+                2 => blob.insert(at, random.u8(..)),
                 3 => drop(blob.remove(at)),
                 _ => blob.splice(..at.min(MAGIC.len()), MAGIC.iter().copied()).for_each(drop),
             }

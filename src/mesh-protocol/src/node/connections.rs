@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -17,6 +18,11 @@ use crate::link::{Link, LinkEvent, LinkSender};
 /// Initial and maximum backoff before redialing an unreachable peer.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(250);
 const REDIAL_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The delays after consecutive failures.
+const REDIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(REDIAL_DELAY_MIN.saturating_mul(2))
+    .with_max_delay(REDIAL_DELAY_MAX)
+    .without_max_times();
 /// Maximum number of incoming links. Further ones are closed immediately.
 const ACCEPTED_LINKS_MAX: usize = 256;
 
@@ -51,15 +57,17 @@ async fn poll(node: NodeHandle, pacing: Pacing) {
 /// Maintains a link to one peer, unless that peer is already connected.
 async fn dial(node: NodeHandle, endpoint: MeshEndpoint, key: FormationKey, peer: PeerAddress) {
     let mut delay = REDIAL_DELAY_MIN;
+    let mut backoff = REDIAL_BACKOFF.build();
     loop {
         if !node.connected_peers().contains(&peer.id) {
             match endpoint.connect(&peer, &key, Dialect::Versioned).await {
                 Ok(link) => {
                     delay = REDIAL_DELAY_MIN;
+                    backoff = REDIAL_BACKOFF.build();
                     carry(node.clone(), link).await;
                 }
                 Err(error) => {
-                    delay = (delay * 2).min(REDIAL_DELAY_MAX);
+                    delay = backoff.next().unwrap_or(REDIAL_DELAY_MAX);
                     tracing::debug!(%error, peer = %peer.id.fmt_short(), "failed to connect to peer");
                 }
             }

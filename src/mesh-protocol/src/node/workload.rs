@@ -10,6 +10,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 use serde_json::{Map, Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -41,7 +43,7 @@ impl Workload {
     #[must_use]
     pub fn changes(&self) -> Changes {
         Changes {
-            random: Random(self.seed),
+            random: SplitMix64::seed_from_u64(self.seed),
             units: u64::from(self.units.max(1)),
             prefix: self.prefix.clone(),
             next_number: 0,
@@ -68,7 +70,7 @@ impl Workload {
 /// The changes of a [`Workload`].
 #[derive(Clone, Debug)]
 pub struct Changes {
-    random: Random,
+    random: SplitMix64,
     units: u64,
     prefix: String,
     next_number: u64,
@@ -81,7 +83,7 @@ impl Iterator for Changes {
 
     fn next(&mut self) -> Option<Change> {
         self.next_number += 1;
-        Some(match self.random.below(100) {
+        Some(match below(&mut self.random, 100) {
             0..50 => self.moved_unit(),
             50..75 => self.reading(),
             75..90 => self.message(),
@@ -92,25 +94,25 @@ impl Iterator for Changes {
 
 impl Changes {
     fn moved_unit(&mut self) -> Change {
-        let unit = self.random.below(self.units);
+        let unit = below(&mut self.random, self.units);
         let key = format!("platforms:{}-unit-{unit}", self.prefix);
         let fields = json!({
             "name": format!("unit {unit}"),
             "position": self.position(),
-            "heading": self.random.below(360),
-            "fuel_percent": self.random.below(101),
+            "heading": below(&mut self.random, 360),
+            "fuel_percent": below(&mut self.random, 101),
             "sequence": self.next_number,
         });
         put(key, fields)
     }
 
     fn reading(&mut self) -> Change {
-        let sensor = self.random.below(self.units);
+        let sensor = below(&mut self.random, self.units);
         let key = format!("sensors:{}-sensor-{sensor}", self.prefix);
         let fields = json!({
             "kind": "temperature",
             "celsius": self.thousandths(-20_000, 60_000),
-            "healthy": self.random.below(20) != 0,
+            "healthy": below(&mut self.random, 20) != 0,
             "sequence": self.next_number,
         });
         put(key, fields)
@@ -125,9 +127,9 @@ impl Changes {
         let key = format!("messages:{}-{}", self.prefix, self.next_number);
         self.messages.push_back(key.clone());
         let fields = json!({
-            "from": format!("unit {}", self.random.below(self.units)),
-            "text": format!("message {}: grid {:04}", self.next_number, self.random.below(10_000)),
-            "tags": ["traffic", format!("priority-{}", self.random.below(3))],
+            "from": format!("unit {}", below(&mut self.random, self.units)),
+            "text": format!("message {}: grid {:04}", self.next_number, below(&mut self.random, 10_000)),
+            "tags": ["traffic", format!("priority-{}", below(&mut self.random, 3))],
         });
         put(key, fields)
     }
@@ -139,7 +141,7 @@ impl Changes {
             return Change::Delete { key, reason: Some("lost".to_owned()) };
         }
         let known = u64::try_from(self.tracks.len()).unwrap_or(0);
-        let index = usize::try_from(self.random.below(known + 1)).unwrap_or(0);
+        let index = usize::try_from(below(&mut self.random, known + 1)).unwrap_or(0);
         let key = match self.tracks.get(index) {
             Some(key) => key.clone(),
             None => {
@@ -165,7 +167,7 @@ impl Changes {
 
     /// Returns a number between `from` and `from + width` thousandths.
     fn thousandths(&mut self, from: i32, width: u64) -> f64 {
-        let offset = i32::try_from(self.random.below(width)).unwrap_or(i32::MAX);
+        let offset = i32::try_from(below(&mut self.random, width)).unwrap_or(i32::MAX);
         f64::from(from.saturating_add(offset)) / 1000.0
     }
 }
@@ -178,18 +180,9 @@ fn put(key: String, fields: Value) -> Change {
     Change::Put { key, fields }
 }
 
-/// SplitMix64, a small generator whose output is the same on every platform.
-#[derive(Clone, Debug)]
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % bound.max(1)
-    }
+/// Returns a number below `bound`. Changing the generator or this reduction changes the workload of every seed.
+fn below(random: &mut SplitMix64, bound: u64) -> u64 {
+    random.next_u64() % bound.max(1)
 }
 
 #[cfg(test)]

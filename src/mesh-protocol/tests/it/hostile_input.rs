@@ -1,10 +1,11 @@
 //! Tests decoders against malformed input. Every random test prints its seed; set `PEAT_TEST_SEED` to
 //! reproduce one.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use crate::support::vectors::{bytes, list, vector_file};
 use bytes::Bytes;
+use fastrand::Rng;
 use peat_gateway_mesh::batch::{BATCH_ENTRIES_MAX, BatchError, SyncBatch};
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::credentials::Credentials;
@@ -22,60 +23,40 @@ use tokio::io::AsyncWriteExt as _;
 /// How long each decoder is fuzzed.
 const FUZZ_TIME: Duration = Duration::from_secs(2);
 
-struct Random(u64);
-
-impl Random {
-    fn new(name: &str) -> Self {
-        let fresh = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as u64;
-        let given = std::env::var("PEAT_TEST_SEED").ok().and_then(|seed| seed.parse().ok());
-        let seed = given.unwrap_or_else(fresh);
-        eprintln!("{name}: PEAT_TEST_SEED={seed}");
-        Self(seed | 1)
+/// Returns random bytes, or one of the seeds with some bytes changed, removed, duplicated or inserted.
+fn random_input(random: &mut Rng, seeds: &[Vec<u8>]) -> Vec<u8> {
+    if seeds.is_empty() || random.u8(..8) == 0 {
+        let length = random.usize(..200);
+        return (0..length).map(|_| random.u8(..)).collect();
     }
-
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound.max(1) as u64) as usize
-    }
-
-    /// Returns random bytes, or one of the seeds with some bytes changed, removed, duplicated or inserted.
-    fn input(&mut self, seeds: &[Vec<u8>]) -> Vec<u8> {
-        if seeds.is_empty() || self.below(8) == 0 {
-            let length = self.below(200);
-            return (0..length).map(|_| self.next() as u8).collect();
+    let mut input = seeds[random.usize(..seeds.len())].clone();
+    for _ in 0..=random.u8(..4) {
+        let at = random.usize(..input.len().max(1));
+        match random.u8(..6) {
+            0 => input.truncate(at),
+            1 => input.insert(at, random.u8(..)),
+            2 if !input.is_empty() => drop(input.remove(at)),
+            3 => input.extend_from_within(at..),
+            // Boundary values hit the length fields, on which decoders rely.
+            4 if !input.is_empty() => input[at] = [0, 1, 0x7f, 0x80, 0xff][random.usize(..5)],
+            _ if !input.is_empty() => input[at] = random.u8(..),
+            _ => {}
         }
-        let mut input = seeds[self.below(seeds.len())].clone();
-        for _ in 0..=self.below(4) {
-            let at = self.below(input.len());
-            match self.below(6) {
-                0 => input.truncate(at),
-                1 => input.insert(at, self.next() as u8),
-                2 if !input.is_empty() => drop(input.remove(at)),
-                3 => input.extend_from_within(at..),
-                // Boundary values hit the length fields, on which decoders rely.
-                4 if !input.is_empty() => input[at] = [0, 1, 0x7f, 0x80, 0xff][self.below(5)],
-                _ if !input.is_empty() => input[at] = self.next() as u8,
-                _ => {}
-            }
-        }
-        input
     }
+    input
 }
 
 /// Gives a decoder hostile input for a while; accepted input must survive `check`.
 fn fuzz(name: &str, seeds: Vec<Vec<u8>>, mut check: impl FnMut(&[u8])) {
-    let mut random = Random::new(name);
+    let configured = std::env::var("PEAT_TEST_SEED").ok().and_then(|seed| seed.parse().ok());
+    let seed = configured.unwrap_or_else(|| fastrand::u64(..));
+    eprintln!("{name}: PEAT_TEST_SEED={seed}");
+    let mut random = Rng::with_seed(seed);
     let deadline = Instant::now() + FUZZ_TIME;
     let mut inputs = 0_u64;
     while Instant::now() < deadline {
         for _ in 0..100 {
-            check(&random.input(&seeds));
+            check(&random_input(&mut random, &seeds));
             inputs += 1;
         }
     }

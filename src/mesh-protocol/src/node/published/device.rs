@@ -4,6 +4,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use iroh::endpoint::Connection;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -20,6 +21,11 @@ const DIAL_DELAY_MIN: Duration = Duration::from_secs(1);
 const DIAL_DELAY_MAX: Duration = Duration::from_secs(5);
 /// Number of rounds without a new connection after which the device backs off.
 const QUIET_ROUNDS_MAX: u32 = 3;
+/// The delays while the device backs off: 2 s, 4 s, then 5 s.
+const DIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(DIAL_DELAY_MIN.saturating_mul(2))
+    .with_max_delay(DIAL_DELAY_MAX)
+    .without_max_times();
 /// The delay between dialing and authenticating, during which the connection may be closed in favor of the
 /// peer's own.
 const CONFLICT_DELAY: Duration = Duration::from_millis(10);
@@ -64,7 +70,7 @@ impl Device {
 
     /// Dials each unconnected peer in turn. Starts a new round immediately when a connection closes.
     async fn dial(&self, peers: &[PeerAddress]) {
-        let mut delay = DIAL_DELAY_MIN;
+        let mut backoff = DIAL_BACKOFF.build();
         let mut quiet_rounds = 0;
         loop {
             let mut is_new = false;
@@ -72,13 +78,14 @@ impl Device {
                 is_new |= self.reach(peer).await;
             }
             quiet_rounds = if is_new { 0 } else { quiet_rounds + 1 };
-            delay = match quiet_rounds {
-                0 => DIAL_DELAY_MIN,
-                1..QUIET_ROUNDS_MAX => delay,
-                _ => (delay * 2).min(DIAL_DELAY_MAX),
+            let delay = if quiet_rounds < QUIET_ROUNDS_MAX {
+                backoff = DIAL_BACKOFF.build();
+                DIAL_DELAY_MIN
+            } else {
+                backoff.next().unwrap_or(DIAL_DELAY_MAX)
             };
             if timeout(delay, self.ended.notified()).await.is_ok() {
-                (delay, quiet_rounds) = (DIAL_DELAY_MIN, 0);
+                quiet_rounds = 0;
             }
         }
     }
