@@ -1,7 +1,14 @@
-//! Errors from proposals, reads and startup. Callers can distinguish "had no effect" from "the outcome is
-//! unknown".
+//! Errors from proposals, reads, health checks and startup. Callers can distinguish "had no effect" from "the
+//! outcome is unknown".
 
+use std::path::PathBuf;
+use std::time::Duration;
+
+use peat_gateway_state::ids::NodeId;
 use thiserror::Error;
+
+use crate::health::Alarm;
+use crate::pem;
 
 /// Why a proposal got no result from the state machine.
 ///
@@ -99,6 +106,111 @@ pub enum ReadIndexError {
         /// The staleness that the reader allowed.
         limit_ms: u64,
     },
+}
+
+/// Why this process should be restarted.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub enum LivenessError {
+    /// A sync of the data directory is stuck.
+    #[error(
+        "a sync of the data directory has been running for {} s, and the limit is {} s; check the \
+         disk, then restart the process",
+        elapsed.as_secs(),
+        limit.as_secs()
+    )]
+    SyncStuck {
+        /// How long the sync has been running.
+        elapsed: Duration,
+        /// The configured limit.
+        limit: Duration,
+    },
+}
+
+/// Why this node isn't ready to serve.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub enum ReadinessError {
+    /// An alarm keeps the node out of service: its data is corrupt or its disk has stalled.
+    #[error("{}", .0.detail)]
+    Unhealthy(Alarm),
+    /// The node doesn't belong to a cluster yet.
+    #[error("{waiting_for}")]
+    Bootstrapping {
+        /// What the bootstrap or the join is waiting for, worded for an operator.
+        waiting_for: String,
+    },
+    /// The node is still replaying its log.
+    #[error("entries committed before startup are not applied yet")]
+    Recovering,
+    /// The node hasn't heard from a leader since it started.
+    #[error("no contact with a leader since startup")]
+    NoLeaderContact,
+    /// The node hasn't heard from a leader recently.
+    #[error("no contact with a leader for {} ms", age.as_millis())]
+    LeaderContactLost {
+        /// Time since the last contact.
+        age: Duration,
+    },
+    /// The node's apply lag exceeds the limit.
+    #[error("{lag} entries are committed and not applied here yet")]
+    Lagging {
+        /// Number of committed entries that are not applied yet.
+        lag: u64,
+    },
+    /// The node is orchestrated and is still a learner.
+    #[error("this node is not a voter yet; it is promoted once it catches up")]
+    NotVoter,
+}
+
+/// The highest version that all members support can't be determined.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub enum CommonVersionError {
+    /// A member didn't report its versions in time.
+    #[error("{member} is not responding")]
+    NoResponse {
+        /// The member's ID.
+        node_id: NodeId,
+        /// How messages refer to the member.
+        member: String,
+    },
+}
+
+/// The peer certificates can't be loaded.
+#[derive(Debug, Error)]
+pub enum PeerTlsError {
+    /// A file can't be read.
+    #[error(transparent)]
+    File(#[from] pem::FileError),
+    /// A file doesn't contain the expected PEM sections.
+    #[error("{}: {error}", path.display())]
+    Parse {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with its content.
+        error: pem::ParseError,
+    },
+    /// TLS rejects a CA certificate or the key, such as a key that doesn't match the certificate.
+    #[error("{}: {error}", path.display())]
+    Unusable {
+        /// The file.
+        path: PathBuf,
+        /// The TLS library's error.
+        error: rustls::Error,
+    },
+    /// No verifier can be built from the CA bundle.
+    #[error("the CA bundle can't be used: {0}")]
+    CaBundle(rustls::server::VerifierBuilderError),
+    /// The certificate is outside its validity period, isn't signed by a CA in the bundle, or is for another
+    /// host.
+    #[error("{}: the other nodes would reject it: {error}", path.display())]
+    Untrusted {
+        /// The certificate file.
+        path: PathBuf,
+        /// The verifier's error.
+        error: rustls::Error,
+    },
+    /// The reload panicked, or the runtime shut down before it started.
+    #[error(transparent)]
+    Interrupted(tokio::task::JoinError),
 }
 
 /// Why a node failed to start. The message explains what to do.

@@ -10,7 +10,10 @@ use peat_gateway_state::{Actor, Envelope};
 use tokio::sync::watch;
 
 use crate::backup::SnapshotError;
-use crate::error::{ProposeError, RaiseError, ReadIndexError};
+use crate::error::{
+    CommonVersionError, LivenessError, PeerTlsError, ProposeError, RaiseError, ReadIndexError,
+    ReadinessError,
+};
 use crate::membership::{MembershipChanged, MembershipError, MembershipOrder, MembershipView};
 use crate::node::membership::membership_view;
 use crate::node::membership::request::{Operation, Request};
@@ -107,9 +110,9 @@ impl Handle {
     /// stuck for so long that only a restart could help.
     ///
     /// # Errors
-    /// A message that reports how long the sync has been stuck.
-    pub fn alive(&self) -> Result<(), String> {
-        watchdog::alive(&self.parts.core)
+    /// See [`LivenessError`]; the process should be restarted.
+    pub fn check_liveness(&self) -> Result<(), LivenessError> {
+        watchdog::check_liveness(&self.parts.core)
     }
 
     /// Returns this node's alarms and the results of its disk, data and clock checks, for metrics
@@ -131,8 +134,8 @@ impl Handle {
     /// # Errors
     /// The new certificates are unusable, or other nodes would reject them. The old certificates
     /// stay in use.
-    pub async fn reload_peer_certificates(&self) -> Result<bool, String> {
-        self.parts.credentials.reload_peer_certificates().await
+    pub async fn reload_peer_tls(&self) -> Result<bool, PeerTlsError> {
+        self.parts.credentials.reload_peer_tls().await
     }
 
     /// When this node's peer certificate expires; `None` if it has no certificate.
@@ -195,9 +198,9 @@ impl Handle {
     /// Cancel-safe.
     ///
     /// # Errors
-    /// A message that names a member that didn't respond in time.
-    pub async fn common_version(&self, timeout: Duration) -> Result<u16, String> {
-        self.parts.versions().common_version(timeout).await
+    /// A member didn't respond in time.
+    pub async fn max_common_version(&self, timeout: Duration) -> Result<u16, CommonVersionError> {
+        self.parts.versions().max_common_version(timeout).await
     }
 
     /// Describes the pending upgrade, given the result of [`Handle::members`]. Returns `None` if no
@@ -299,9 +302,9 @@ impl Handle {
     /// node must also be a voter.
     ///
     /// # Errors
-    /// A message that describes what the node is still waiting for.
-    pub fn ready(&self) -> Result<(), String> {
-        self.parts.ready()
+    /// What the node is still waiting for.
+    pub fn check_readiness(&self) -> Result<(), ReadinessError> {
+        self.parts.check_readiness()
     }
 
     /// Returns the member IDs and names known to this node.

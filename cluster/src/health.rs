@@ -126,9 +126,16 @@ impl Health {
         self.has(code).then(|| self.details.borrow().get(&code).cloned()).flatten()
     }
 
-    /// Returns the detail of an alarm that keeps this node from leading and serving, if any.
+    /// Returns an alarm that keeps this node from leading and serving, if any.
+    pub(crate) fn disabling_alarm(&self) -> Option<Alarm> {
+        [AlarmCode::Damaged, AlarmCode::DiskStalled].into_iter().find_map(|code| {
+            Some(Alarm { code: code.name().to_owned(), detail: self.detail(code)? })
+        })
+    }
+
+    /// Returns the detail of [`Health::disabling_alarm`].
     pub(crate) fn unfit(&self) -> Option<String> {
-        [AlarmCode::Damaged, AlarmCode::DiskStalled].into_iter().find_map(|code| self.detail(code))
+        self.disabling_alarm().map(|alarm| alarm.detail)
     }
 
     /// Whether this node may lead and campaign.

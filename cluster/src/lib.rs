@@ -37,6 +37,7 @@ mod blocking;
 #[cfg(any(test, feature = "mutants"))]
 pub mod bugs;
 pub mod causes;
+mod compat;
 pub mod config;
 pub mod error;
 pub mod handle;
@@ -63,7 +64,10 @@ extern crate self as peat_gateway_cluster;
 pub(crate) mod support;
 
 pub use config::{ClusterConfig, PeerTls, StorageLimits, WriteLimits};
-pub use error::{ProposeError, RaiseError, ReadIndexError, StartError};
+pub use error::{
+    CommonVersionError, LivenessError, PeerTlsError, ProposeError, RaiseError, ReadIndexError,
+    ReadinessError, StartError,
+};
 pub use handle::{
     Changes, Committed, Consistency, Handle, Leadership, NodeHealth, NodeStatus, NodeVersions,
     Raised, Role, StorageCounts, Upgrade, View,
@@ -77,4 +81,7 @@ pub use node::peer_query::{MemberAnswer, Respondent};
 pub use node::{Node, WriteCounts};
 pub use store::tap::Tap;
 pub use store::tap_changes::{KeyDepth, Touched};
-pub use transport::tls::check as check_peer_tls;
+pub use transport::tls::validate as validate_peer_tls;
+
+#[doc(hidden)]
+pub use compat::check as check_peer_tls;

@@ -7,19 +7,23 @@
 //! Files pass through variables, charts and editors, which join lines, indent them, or turn line breaks into
 //! `\n`. The content between a section's markers is still unambiguous.
 //!
-//! Errors are messages for an operator, to which the caller adds the file name. An error reveals nothing
-//! from a file except the names of its sections.
+//! A [`ParseError`] is worded for an operator, and the caller adds the file name. It reveals nothing from a
+//! file except the names of its sections.
 
+use std::fmt;
 use std::io;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use thiserror::Error;
 use zeroize::Zeroizing;
 
+#[doc(hidden)]
+pub use crate::compat::{certificates, private_key, read, validity};
 use crate::saved_text::{decode, is_invisible};
 
 /// Maximum size of a certificate file in bytes. Larger files are rejected. A CA bundle is a few KiB.
@@ -44,18 +48,107 @@ const SHOWN: &[&str] = &[
     "X509 CRL",
 ];
 
+/// A certificate or key file can't be read.
+#[derive(Debug, Error)]
+pub enum FileError {
+    /// The operating system reported an error.
+    #[error("{}: {error}", path.display())]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// The operating system's error.
+        error: io::Error,
+    },
+    /// The file is too large for a PEM file.
+    #[error(
+        "{}: {bytes} bytes exceeds the limit of {FILE_BYTES_MAX} for a certificate file",
+        path.display()
+    )]
+    TooLarge {
+        /// The file.
+        path: PathBuf,
+        /// The file's size.
+        bytes: u64,
+    },
+}
+
+/// The content of a certificate or key file is unusable.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub enum ParseError {
+    /// The file has no certificate section.
+    #[error("this file contains no certificate in PEM form{0}")]
+    NoCertificate(OtherContent),
+    /// The file has no private key section.
+    #[error("this file contains no private key in PEM form{0}")]
+    NoPrivateKey(OtherContent),
+    /// The private key requires a passphrase.
+    #[error(
+        "the private key is encrypted with a passphrase, which is not supported; remove the passphrase: \
+         openssl pkey -in OLD -out NEW"
+    )]
+    EncryptedKey,
+    /// A section's body is empty or isn't base64.
+    #[error("a PEM section in this file is corrupt: invalid base64")]
+    InvalidBase64,
+    /// A section has no end marker.
+    #[error("a PEM section in this file has no end marker: the file is truncated")]
+    Truncated,
+    /// The bytes are not an X.509 certificate.
+    #[error("the certificate can't be read: {reason}")]
+    InvalidCertificate {
+        /// The X.509 parser's message.
+        reason: String,
+    },
+}
+
+/// What a file contains instead of the expected section. Displays as the suffix of a [`ParseError`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OtherContent {
+    /// Sections with these names.
+    Sections(Vec<&'static str>),
+    /// A binary (DER) certificate or key.
+    Der,
+    /// Nothing recognizable.
+    Unknown,
+}
+
+impl OtherContent {
+    fn new(sections: &[Section<'_>], file: &[u8]) -> Self {
+        let known =
+            |section: &Section<'_>| SHOWN.iter().find(|name| **name == section.name).copied();
+        let names: Vec<_> = sections.iter().filter_map(known).collect();
+        if !names.is_empty() {
+            Self::Sections(names)
+        } else if file.starts_with(&[0x30, 0x82]) {
+            // Every DER-encoded certificate and key starts with these bytes.
+            Self::Der
+        } else {
+            Self::Unknown
+        }
+    }
+}
+
+impl fmt::Display for OtherContent {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sections(names) => write!(formatter, ", only {}", names.join(", ")),
+            Self::Der => {
+                formatter.write_str("; it is in binary form (DER), convert it with openssl")
+            }
+            Self::Unknown => Ok(()),
+        }
+    }
+}
+
 /// Reads a certificate or key file. Blocks on disk I/O.
 ///
 /// # Errors
 /// The file can't be read, or is too large for a PEM file. The message names the file.
-pub fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let failed = |error: io::Error| format!("{}: {error}", path.display());
+pub fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
+    let failed = |error| FileError::Io { path: path.to_owned(), error };
     let length = std::fs::metadata(path).map_err(failed)?.len();
     if length > FILE_BYTES_MAX {
-        return Err(format!(
-            "{}: {length} bytes exceeds the limit of {FILE_BYTES_MAX} for a certificate file",
-            path.display()
-        ));
+        return Err(FileError::TooLarge { path: path.to_owned(), bytes: length });
     }
     std::fs::read(path).map_err(failed)
 }
@@ -64,7 +157,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, String> {
 ///
 /// # Errors
 /// The file contains no certificate, or a section is corrupt.
-pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+pub fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, ParseError> {
     let text = text(pem);
     let sections = sections(&text)?;
     let found: Result<Vec<_>, _> = sections
@@ -73,7 +166,9 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> 
         .map(|section| section.content().map(|der| CertificateDer::from(der.to_vec())))
         .collect();
     match found {
-        Ok(found) if found.is_empty() => Err(holds_no("certificate", &sections, pem)),
+        Ok(found) if found.is_empty() => {
+            Err(ParseError::NoCertificate(OtherContent::new(&sections, pem)))
+        }
         found => found,
     }
 }
@@ -83,30 +178,25 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> 
 /// # Errors
 /// The file contains no private key, or the key is corrupt or requires a passphrase. The message reveals
 /// nothing about the key.
-pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+pub fn parse_private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, ParseError> {
     let text = text(pem);
     let sections = sections(&text)?;
+    let missing = || ParseError::NoPrivateKey(OtherContent::new(&sections, pem));
     for section in &sections {
         let kind = match section.name {
             "PRIVATE KEY" => SectionKind::PrivateKey,
             "RSA PRIVATE KEY" => SectionKind::RsaPrivateKey,
             "EC PRIVATE KEY" => SectionKind::EcPrivateKey,
-            "ENCRYPTED PRIVATE KEY" => return Err(encrypted()),
+            "ENCRYPTED PRIVATE KEY" => return Err(ParseError::EncryptedKey),
             _ => continue,
         };
         if section.body.contains("Proc-Type") {
-            return Err(encrypted());
+            return Err(ParseError::EncryptedKey);
         }
         let key = PrivateKeyDer::from_pem(kind, section.content()?.to_vec());
-        return key.ok_or_else(|| holds_no("private key", &sections, pem));
+        return key.ok_or_else(missing);
     }
-    Err(holds_no("private key", &sections, pem))
-}
-
-fn encrypted() -> String {
-    "the private key is encrypted with a passphrase, which is not supported; remove the passphrase: \
-     openssl pkey -in OLD -out NEW"
-        .to_owned()
+    Err(missing())
 }
 
 /// Returns the chain with the certificate that matches `key` first, as TLS requires. Some CAs write the
@@ -136,7 +226,7 @@ struct Section<'t> {
 
 impl Section<'_> {
     /// Decodes the section's base64 body.
-    fn content(&self) -> Result<Zeroizing<Vec<u8>>, String> {
+    fn content(&self) -> Result<Zeroizing<Vec<u8>>, ParseError> {
         // Every section is labeled as a private key, because the parser decodes keys in constant
         // time.
         let mut tidy = Zeroizing::new(format!("{BEGIN}PRIVATE KEY{DASHES}\n"));
@@ -144,7 +234,7 @@ impl Section<'_> {
         tidy.push_str(&format!("\n{END}PRIVATE KEY{DASHES}\n"));
         match <(SectionKind, Vec<u8>)>::from_pem_slice(tidy.as_bytes()) {
             Ok((_, content)) if !content.is_empty() => Ok(Zeroizing::new(content)),
-            _ => Err("a PEM section in this file is corrupt: invalid base64".to_owned()),
+            _ => Err(ParseError::InvalidBase64),
         }
     }
 }
@@ -157,15 +247,14 @@ fn text(pem: &[u8]) -> Zeroizing<String> {
     Zeroizing::new(text.replace("\\r", "\n").replace("\\n", "\n"))
 }
 
-fn sections(text: &str) -> Result<Vec<Section<'_>>, String> {
-    let cut = || "a PEM section in this file has no end marker: the file is truncated".to_owned();
+fn sections(text: &str) -> Result<Vec<Section<'_>>, ParseError> {
     let mut found = Vec::new();
     let mut rest = text;
     while let Some((_, begun)) = rest.split_once(BEGIN) {
-        let (name, begun) = begun.split_once(DASHES).ok_or_else(cut)?;
-        let (body, ended) = begun.split_once(END).ok_or_else(cut)?;
+        let (name, begun) = begun.split_once(DASHES).ok_or(ParseError::Truncated)?;
+        let (body, ended) = begun.split_once(END).ok_or(ParseError::Truncated)?;
         if name.contains('\n') || body.contains(BEGIN) {
-            return Err(cut());
+            return Err(ParseError::Truncated);
         }
         found.push(Section { name, body });
         rest = ended;
@@ -173,28 +262,13 @@ fn sections(text: &str) -> Result<Vec<Section<'_>>, String> {
     Ok(found)
 }
 
-/// Returns a message that names the expected and the actual content of a file.
-fn holds_no(wanted: &str, sections: &[Section<'_>], file: &[u8]) -> String {
-    let shown = |section: &Section<'_>| SHOWN.iter().find(|name| **name == section.name).copied();
-    let others: Vec<_> = sections.iter().filter_map(shown).collect();
-    let instead = if !others.is_empty() {
-        format!(", only {}", others.join(", "))
-    } else if file.starts_with(&[0x30, 0x82]) {
-        // Every DER-encoded certificate and key starts with these bytes.
-        "; it is in binary form (DER), convert it with openssl".to_owned()
-    } else {
-        String::new()
-    };
-    format!("this file contains no {wanted} in PEM form{instead}")
-}
-
 /// Returns a certificate's validity period.
 ///
 /// # Errors
 /// The bytes are not an X.509 certificate.
-pub fn validity(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, String> {
+pub fn validity_period(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, ParseError> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate)
-        .map_err(|error| format!("the certificate can't be read: {error}"))?;
+        .map_err(|error| ParseError::InvalidCertificate { reason: error.to_string() })?;
     let time = |at: x509_parser::time::ASN1Time| {
         SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(at.timestamp()).unwrap_or(0))
     };
@@ -232,17 +306,19 @@ mod tests {
     #[test]
     fn certificates_and_keys_survive_reformatting_by_variables_charts_and_editors() {
         let (certificate, key) = pair();
-        let (clean, clean_key) =
-            (certificates(certificate.as_bytes()).unwrap(), private_key(key.as_bytes()).unwrap());
+        let (clean, clean_key) = (
+            parse_certificates(certificate.as_bytes()).unwrap(),
+            parse_private_key(key.as_bytes()).unwrap(),
+        );
         for file in changed(&certificate) {
-            assert_eq!(certificates(file.as_bytes()).as_ref(), Ok(&clean), "{file}");
+            assert_eq!(parse_certificates(file.as_bytes()).as_ref(), Ok(&clean), "{file}");
         }
         for file in changed(&key) {
-            assert_eq!(private_key(file.as_bytes()).as_ref(), Ok(&clean_key), "{file}");
+            assert_eq!(parse_private_key(file.as_bytes()).as_ref(), Ok(&clean_key), "{file}");
         }
         let utf16: Vec<u8> =
             format!("\u{feff}{key}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert_eq!(private_key(&utf16).as_ref(), Ok(&clean_key));
+        assert_eq!(parse_private_key(&utf16).as_ref(), Ok(&clean_key));
     }
 
     #[test]
@@ -250,7 +326,7 @@ mod tests {
         let (first, second) = (pair().0, pair().0);
         for between in ["", "\u{feff}", "\r\n", " ", "\\n"] {
             let joined = format!("{}{between}{second}", first.trim_end());
-            assert_eq!(certificates(joined.as_bytes()).unwrap().len(), 2, "{between:?}");
+            assert_eq!(parse_certificates(joined.as_bytes()).unwrap().len(), 2, "{between:?}");
         }
     }
 
@@ -263,7 +339,7 @@ mod tests {
         let old = key.replacen("PRIVATE KEY-----\n", old, 1);
         let cut: String = key.chars().take(key.len() - 30).collect();
         let unmarked = key.replacen("PRIVATE KEY-----", "PRIVATE KEY----", 1);
-        let binary = certificates(certificate.as_bytes()).unwrap()[0].to_vec();
+        let binary = parse_certificates(certificate.as_bytes()).unwrap()[0].to_vec();
         let cases: [(&[u8], &str); 8] = [
             (encrypted.as_bytes(), "passphrase"),
             (old.as_bytes(), "passphrase"),
@@ -275,19 +351,19 @@ mod tests {
             (b"-----BEGIN PRIVATE KEY-----\n%%\n-----END PRIVATE KEY-----", "corrupt"),
         ];
         for (file, expected) in cases {
-            let refused = private_key(file).unwrap_err();
+            let refused = parse_private_key(file).unwrap_err().to_string();
             assert!(refused.contains(expected), "{expected}: {refused}");
             assert!(!refused.contains(&secret), "{expected}: {refused}");
         }
-        let refused = certificates(key.as_bytes()).unwrap_err();
+        let refused = parse_certificates(key.as_bytes()).unwrap_err().to_string();
         assert!(refused.ends_with("no certificate in PEM form, only PRIVATE KEY"), "{refused}");
     }
 
     #[test]
     fn certificate_matching_the_key_comes_first_regardless_of_file_order() {
         let ((own, key), (other, _)) = (pair(), pair());
-        let chain = certificates(format!("{other}{own}").as_bytes()).unwrap();
-        let key = private_key(key.as_bytes()).unwrap();
+        let chain = parse_certificates(format!("{other}{own}").as_bytes()).unwrap();
+        let key = parse_private_key(key.as_bytes()).unwrap();
         let ordered = key_owner_first(chain.clone(), &key);
         assert_eq!(ordered, [chain[1].clone(), chain[0].clone()]);
         assert_eq!(key_owner_first(ordered.clone(), &key), ordered);

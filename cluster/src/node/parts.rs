@@ -15,12 +15,13 @@ use super::membership::route::{HasMembers, MembershipRouter};
 use super::peer_query::PeerQueries;
 use super::raise::VersionUpgrader;
 use super::read::ReadRounds;
-use super::readiness::{Readiness, ready};
+use super::readiness::{Readiness, check_readiness};
 use super::renewal::Credentials;
 use super::versions::{KnownVersion, Versions};
 use super::watching::checks::Checks;
 use super::write::streams::ProposalStreams;
 use super::write::{Proposals, WriteQueues};
+use crate::error::ReadinessError;
 use crate::transport::peer_acks::PeerAcks;
 
 /// A running node's parts.
@@ -90,8 +91,8 @@ impl Parts {
     }
 
     /// Checks that this node is ready to serve. The error describes what is missing.
-    pub(crate) fn ready(&self) -> Result<(), String> {
-        ready(&self.core, &self.readiness, self.writes.apply_lag_max)?;
+    pub(crate) fn check_readiness(&self) -> Result<(), ReadinessError> {
+        check_readiness(&self.core, &self.readiness, self.writes.apply_lag_max)?;
         check_counts_for_quorum(&self.core, &self.membership.config)
     }
 }

@@ -12,11 +12,10 @@ use openraft::async_runtime::WatchReceiver;
 use tokio_util::sync::CancellationToken;
 
 use super::core::Core;
+use crate::error::ReadinessError;
 
 /// A node is ready only if it has heard from a leader within this many maximum election timeouts.
 const READY_TIMEOUTS: u32 = 3;
-/// The reason that a recovering node reports if no more specific one is known.
-const APPLYING: &str = "entries committed before startup are not applied yet";
 
 /// Tracks whether the node has recovered since startup, and if not, why.
 #[derive(Debug, Default)]
@@ -51,10 +50,12 @@ impl Readiness {
     }
 
     /// Checks whether the node has recovered. The error describes what it is waiting for.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), ReadinessError> {
         match &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
-            Stage::Applying => Err(APPLYING.to_owned()),
-            Stage::Waiting(missing) => Err(missing.clone()),
+            Stage::Applying => Err(ReadinessError::Recovering),
+            Stage::Waiting(missing) => {
+                Err(ReadinessError::Bootstrapping { waiting_for: missing.clone() })
+            }
             Stage::Recovered => Ok(()),
         }
     }
@@ -71,22 +72,24 @@ pub(crate) fn covers(committed: Option<u64>, had: u64, last: Option<u64>) -> boo
 
 /// Checks that this node is healthy, has recovered, is in contact with a leader and isn't lagging. The error
 /// describes what is missing.
-pub(super) fn ready(core: &Core, readiness: &Readiness, apply_lag_max: u64) -> Result<(), String> {
-    if let Some(reason) = core.health.unfit() {
-        return Err(reason);
+pub(super) fn check_readiness(
+    core: &Core,
+    readiness: &Readiness,
+    apply_lag_max: u64,
+) -> Result<(), ReadinessError> {
+    if let Some(alarm) = core.health.disabling_alarm() {
+        return Err(ReadinessError::Unhealthy(alarm));
     }
     readiness.check()?;
     let limit = core.timing.election_timeout_max * READY_TIMEOUTS;
     match core.leader_age() {
         Some(age) if age <= limit => {}
-        Some(age) => return Err(format!("no contact with a leader for {} ms", age.as_millis())),
-        None => return Err("no contact with a leader since startup".to_owned()),
+        Some(age) => return Err(ReadinessError::LeaderContactLost { age }),
+        None => return Err(ReadinessError::NoLeaderContact),
     }
     let committed = core.raft.data_metrics().borrow_watched().cluster_committed;
     match committed.map_or(0, |id| id.index).saturating_sub(core.store.applied_index()) {
-        lag if lag > apply_lag_max => {
-            Err(format!("{lag} entries are committed and not applied here yet"))
-        }
+        lag if lag > apply_lag_max => Err(ReadinessError::Lagging { lag }),
         _ => Ok(()),
     }
 }
@@ -121,14 +124,17 @@ pub(super) async fn watch_recovery(
 
 #[cfg(test)]
 mod tests {
-    use super::{APPLYING, Readiness, covers};
+    use super::{Readiness, ReadinessError, covers};
 
     #[test]
     fn late_bootstrap_round_does_not_undo_recovery() {
         let readiness = Readiness::default();
-        assert_eq!(readiness.check(), Err(APPLYING.to_owned()));
+        assert_eq!(readiness.check(), Err(ReadinessError::Recovering));
         readiness.waits_for(Some("a member".to_owned()));
-        assert_eq!(readiness.check(), Err("a member".to_owned()));
+        assert_eq!(
+            readiness.check(),
+            Err(ReadinessError::Bootstrapping { waiting_for: "a member".to_owned() })
+        );
         // The leader has added this node and sent the log before its response arrives.
         readiness.recovered();
         readiness.waits_for(Some("the log from the leader".to_owned()));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::blocking::blocking;
+use crate::error::PeerTlsError;
 use crate::transport::tls::PeerCertificates;
 use crate::transport::token::TokenKey;
 
@@ -14,10 +15,10 @@ pub(crate) struct Credentials {
 }
 
 impl Credentials {
-    pub(crate) async fn reload_peer_certificates(&self) -> Result<bool, String> {
+    pub(crate) async fn reload_peer_tls(&self) -> Result<bool, PeerTlsError> {
         let Some(certificates) = self.certificates.clone() else { return Ok(false) };
         let reloading = blocking(move || certificates.reload());
-        reloading.await.unwrap_or_else(|error| Err(error.to_string()))
+        reloading.await.map_err(PeerTlsError::Interrupted)?
     }
 
     pub(crate) fn peer_certificate_expires(&self) -> Option<SystemTime> {

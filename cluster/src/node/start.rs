@@ -105,7 +105,7 @@ impl Node {
         let certificates = match &config.peer_tls {
             Some(files) => {
                 let loaded = PeerCertificates::load(files, &config.peer_address);
-                Some(Arc::new(loaded.map_err(StartError::Tls)?))
+                Some(Arc::new(loaded.map_err(|error| StartError::Tls(error.to_string()))?))
             }
             None => None,
         };

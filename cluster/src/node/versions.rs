@@ -19,7 +19,7 @@ use super::read::ReadRounds;
 use super::read::view::read;
 use super::status;
 use crate::blocking::blocking;
-use crate::error::ProposeError;
+use crate::error::{CommonVersionError, ProposeError};
 use crate::request::Consistency;
 use crate::status::{NodeStatus, NodeVersions, Role, Upgrade};
 
@@ -127,13 +127,21 @@ impl Versions<'_> {
     }
 
     /// Returns the highest version that all members support.
-    pub(crate) async fn common_version(&self, timeout: Duration) -> Result<u16, String> {
+    pub(crate) async fn max_common_version(
+        &self,
+        timeout: Duration,
+    ) -> Result<u16, CommonVersionError> {
         let members = status::members(self.core, timeout).await;
         let mut common = VERSION;
         for member in &members {
             match member.versions {
                 Some(versions) => common = common.min(versions.max),
-                None => return Err(format!("{} is not responding", named(member))),
+                None => {
+                    return Err(CommonVersionError::NoResponse {
+                        node_id: member.node_id,
+                        member: named(member),
+                    });
+                }
             }
         }
         Ok(common)

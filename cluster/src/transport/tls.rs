@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
@@ -25,8 +25,13 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::connection::TcpStream;
+#[doc(hidden)]
+pub use crate::compat::check;
 use crate::config::PeerTls;
-use crate::pem::{certificates, key_owner_first, private_key, read, validity};
+use crate::error::PeerTlsError;
+use crate::pem::{
+    key_owner_first, parse_certificates, parse_private_key, read_file, validity_period,
+};
 
 /// Timeout for a peer's TLS handshake, after which the connection is closed.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,7 +65,7 @@ struct Loaded {
 /// # Errors
 /// A file can't be read or parsed, or the key doesn't match the certificate. A node would fail to
 /// start.
-pub fn check(files: &PeerTls, own_address: &str) -> Result<(), String> {
+pub fn validate(files: &PeerTls, own_address: &str) -> Result<(), PeerTlsError> {
     PeerCertificates::load(files, own_address).map(drop)
 }
 
@@ -72,11 +77,12 @@ impl PeerCertificates {
     ///
     /// # Errors
     /// A file can't be read, or the key doesn't match the certificate.
-    pub(crate) fn load(files: &PeerTls, own_address: &str) -> Result<Self, String> {
+    pub(crate) fn load(files: &PeerTls, own_address: &str) -> Result<Self, PeerTlsError> {
         let own_host = host(own_address).and_then(|host| ServerName::try_from(host).ok());
         let contents = Contents::read(files)?;
         let (loaded, checker) = contents.load(files)?;
-        if let Err(reason) = checker.check(own_host.as_ref()) {
+        if let Err(error) = checker.check(own_host.as_ref()) {
+            let reason = error.to_string();
             tracing::warn!(reason, "the other nodes will reject this node's peer certificate");
         }
         let current = RwLock::new(Arc::new(loaded));
@@ -88,7 +94,7 @@ impl PeerCertificates {
     /// # Errors
     /// The new certificates are unusable, or other nodes would reject them. The old certificates
     /// stay in use.
-    pub(crate) fn reload(&self) -> Result<bool, String> {
+    pub(crate) fn reload(&self) -> Result<bool, PeerTlsError> {
         let contents = Contents::read(&self.files)?;
         if contents.hash() == self.current().content {
             return Ok(false);
@@ -166,8 +172,12 @@ struct Contents {
 }
 
 impl Contents {
-    fn read(files: &PeerTls) -> Result<Self, String> {
-        Ok(Self { ca: read(&files.ca)?, cert: read(&files.cert)?, key: read(&files.key)?.into() })
+    fn read(files: &PeerTls) -> Result<Self, PeerTlsError> {
+        Ok(Self {
+            ca: read_file(&files.ca)?,
+            cert: read_file(&files.cert)?,
+            key: read_file(&files.key)?.into(),
+        })
     }
 
     fn hash(&self) -> Hash {
@@ -181,25 +191,26 @@ impl Contents {
 
     /// Builds the client and server configurations, and a checker that verifies certificates as a
     /// peer would.
-    fn load(&self, files: &PeerTls) -> Result<(Loaded, Checker), String> {
-        let wrong =
-            |path: &Path, reason: &dyn std::fmt::Display| format!("{}: {reason}", path.display());
-        let authorities = certificates(&self.ca).map_err(|reason| wrong(&files.ca, &reason))?;
-        let chain = certificates(&self.cert).map_err(|reason| wrong(&files.cert, &reason))?;
-        let key = private_key(&self.key).map_err(|reason| wrong(&files.key, &reason))?;
+    fn load(&self, files: &PeerTls) -> Result<(Loaded, Checker), PeerTlsError> {
+        let invalid = |path: &Path, error| PeerTlsError::Parse { path: path.to_owned(), error };
+        let unusable = |path: &Path, error| PeerTlsError::Unusable { path: path.to_owned(), error };
+        let authorities =
+            parse_certificates(&self.ca).map_err(|error| invalid(&files.ca, error))?;
+        let chain = parse_certificates(&self.cert).map_err(|error| invalid(&files.cert, error))?;
+        let key = parse_private_key(&self.key).map_err(|error| invalid(&files.key, error))?;
         let chain = key_owner_first(chain, &key);
         let mut roots = RootCertStore::empty();
         for authority in authorities {
-            roots.add(authority).map_err(|error| wrong(&files.ca, &error))?;
+            roots.add(authority).map_err(|error| unusable(&files.ca, error))?;
         }
         let roots = Arc::new(roots);
-        let expires = validity(&chain[0]).map_err(|reason| wrong(&files.cert, &reason))?.end;
+        let expires = validity_period(&chain[0]).map_err(|error| invalid(&files.cert, error))?.end;
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let checker = Checker::new(&roots, &provider, &chain, &files.cert)?;
         let server = server_config(&checker, &provider, &chain, &key)
-            .map_err(|error| wrong(&files.key, &error))?;
+            .map_err(|error| unusable(&files.key, error))?;
         let client = client_config(roots, provider, chain, key)
-            .map_err(|error| wrong(&files.key, &error))?;
+            .map_err(|error| unusable(&files.key, error))?;
         let (server, client) = (Arc::new(server), Arc::new(client));
         Ok((Loaded { server, client, expires, content: self.hash() }, checker))
     }
@@ -238,7 +249,7 @@ struct Checker {
     clients: Arc<dyn ClientCertVerifier>,
     servers: Arc<WebPkiServerVerifier>,
     chain: Vec<CertificateDer<'static>>,
-    cert_file: String,
+    cert_file: PathBuf,
 }
 
 impl Checker {
@@ -247,29 +258,24 @@ impl Checker {
         provider: &Arc<CryptoProvider>,
         chain: &[CertificateDer<'static>],
         cert_file: &Path,
-    ) -> Result<Self, String> {
-        let unusable = |error: rustls::server::VerifierBuilderError| {
-            format!("the CA bundle can't be used: {error}")
-        };
+    ) -> Result<Self, PeerTlsError> {
         let clients =
             WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
         let servers =
             WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
         Ok(Self {
-            clients: clients.map_err(unusable)?,
-            servers: servers.map_err(unusable)?,
+            clients: clients.map_err(PeerTlsError::CaBundle)?,
+            servers: servers.map_err(PeerTlsError::CaBundle)?,
             chain: chain.to_vec(),
-            cert_file: cert_file.display().to_string(),
+            cert_file: cert_file.to_owned(),
         })
     }
 
     /// # Errors
     /// The certificate is outside its validity period, isn't signed by a CA in the bundle, or is for another
     /// host.
-    fn check(&self, own_host: Option<&ServerName<'_>>) -> Result<(), String> {
-        let refused = |error: rustls::Error| {
-            format!("{}: the other nodes would reject it: {error}", self.cert_file)
-        };
+    fn check(&self, own_host: Option<&ServerName<'_>>) -> Result<(), PeerTlsError> {
+        let refused = |error| PeerTlsError::Untrusted { path: self.cert_file.clone(), error };
         let (own, between) = self.chain.split_first().expect("a chain has a first certificate");
         let now = UnixTime::now();
         self.clients.verify_client_cert(own, between, now).map_err(refused)?;
@@ -375,8 +381,8 @@ mod tests {
         for (number, step) in steps.into_iter().enumerate() {
             for (node, files) in nodes.iter().zip(&files) {
                 step(files);
-                assert_eq!(node.reload(), Ok(true));
-                assert_eq!(node.reload(), Ok(false));
+                assert!(node.reload().unwrap());
+                assert!(!node.reload().unwrap());
                 assert!(all_talk().await, "step {number}");
             }
         }
@@ -437,13 +443,13 @@ mod tests {
         ];
         for (case, ca, own, expected) in cases {
             files.write(&ca, &own);
-            let refused = node.reload().expect_err(case);
+            let refused = node.reload().expect_err(case).to_string();
             assert!(refused.to_lowercase().contains(expected), "{case}: {refused}");
             assert_eq!(node.expires(), before, "{case}");
             assert!(talk(&node, &node).await, "{case}");
         }
         files.write(&authority.pem, &good);
-        assert_eq!(node.reload(), Ok(true));
+        assert!(node.reload().unwrap());
         assert!(node.expires() > before);
     }
 }

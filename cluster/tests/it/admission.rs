@@ -64,8 +64,10 @@ async fn nodes_with_certificates_form_a_cluster_and_others_are_rejected() {
         config.peer_tls = peer_tls;
         let node = Node::start(config).await.unwrap();
         let handle = node.handle();
-        let reason = wait("it can't reach the member", || match handle.ready() {
-            Err(reason) if reason.contains("can't be reached") => Ok(reason),
+        let reason = wait("it can't reach the member", || match handle.check_readiness() {
+            Err(reason) if reason.to_string().contains("can't be reached") => {
+                Ok(reason.to_string())
+            }
             other => Err(other),
         })
         .await;
@@ -102,7 +104,12 @@ async fn node_with_a_wrong_token_is_not_admitted_until_it_is_corrected() {
     }
     let handle = cluster.handle(first);
     wait("the token is rejected", || {
-        handle.ready().err().filter(|reason| reason.contains("tokens")).ok_or("not yet")
+        handle
+            .check_readiness()
+            .err()
+            .map(|error| error.to_string())
+            .filter(|reason| reason.contains("tokens"))
+            .ok_or("not yet")
     })
     .await;
     assert!(cluster.running().iter().all(|handle| handle.cluster_id().is_none()));
@@ -126,7 +133,7 @@ async fn initiator_that_lost_its_disk_does_not_create_a_second_cluster() {
     cluster.wipe(first);
     cluster.start(first).await;
     let handle = cluster.handle(first);
-    wait("it is ready as a member of the same cluster", || handle.ready()).await;
+    wait("it is ready as a member of the same cluster", || handle.check_readiness()).await;
     assert_eq!(handle.cluster_id(), id);
     assert_ne!(handle.node_id(), old);
     // The node isn't a voter until an operator has it replace the lost member.

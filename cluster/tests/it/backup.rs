@@ -133,7 +133,7 @@ async fn restored_node_leads_a_new_cluster_with_all_data_and_a_higher_index_and_
         assert_ne!(handle.cluster_id(), cluster.handle(0).cluster_id());
         let epoch = leads(&handle).await;
         assert!(epoch.0 > old_epoch.0 + RAISE);
-        wait("it is ready", || handle.ready()).await;
+        wait("it is ready", || handle.check_readiness()).await;
         let view = handle.read(Consistency::default(), TIMEOUT).await.unwrap();
         for number in 0..10 {
             assert!(has(&view, &format!("a-{number}")), "a-{number}");

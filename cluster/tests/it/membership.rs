@@ -93,7 +93,7 @@ async fn waiting_node_is_added_from_a_member_and_does_not_bootstrap() {
     let mut cluster = Cluster::of_one().await;
     let waiting = cluster.configure_one_more(|config| config.membership.wait = true);
     cluster.start(waiting).await;
-    let reason = cluster.handle(waiting).ready().unwrap_err();
+    let reason = cluster.handle(waiting).check_readiness().unwrap_err().to_string();
     assert!(reason.contains("cluster init") && reason.contains("cluster add"), "{reason}");
     assert_eq!(cluster.handle(waiting).cluster_id(), None);
     let address = cluster.configs[waiting].peer_address.clone();
@@ -270,7 +270,7 @@ async fn node_that_lost_its_disk_joins_as_a_learner_and_replaces_the_old_member_
     tokio::time::sleep(Duration::from_millis(1500)).await;
     let members = cluster.handle(other).members(TIMEOUT).await;
     assert!(members.iter().any(|member| member.node_id == new && !member.voter), "{members:?}");
-    wait("it has caught up", || match cluster.handle(lost).ready() {
+    wait("it has caught up", || match cluster.handle(lost).check_readiness() {
         Ok(()) => Ok(()),
         Err(reason) => Err(reason),
     })

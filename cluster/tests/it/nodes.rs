@@ -199,7 +199,7 @@ async fn without_a_quorum_writes_and_fresh_reads_fail() {
         cluster.kill(place);
     }
     let handle = cluster.handle(last);
-    wait("the node isn't ready", || handle.ready().err().ok_or("ready")).await;
+    wait("the node isn't ready", || handle.check_readiness().err().ok_or("ready")).await;
     let refused = handle.propose(&create("lost"), Duration::from_secs(3)).await;
     assert!(
         matches!(refused, Err(ProposeError::Unavailable(_) | ProposeError::Unknown(_))),
@@ -209,8 +209,8 @@ async fn without_a_quorum_writes_and_fresh_reads_fail() {
     assert!(matches!(refused, Err(ReadIndexError::Unavailable(_))));
     let stale =
         Consistency { stale: true, max_staleness: Some(Duration::from_millis(1)), min_index: 0 };
-    wait("the leader contact is stale", || match handle.ready() {
-        Err(reason) => Ok(reason),
+    wait("the leader contact is stale", || match handle.check_readiness() {
+        Err(reason) => Ok(reason.to_string()),
         Ok(()) => Err("ready"),
     })
     .await;

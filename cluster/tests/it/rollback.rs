@@ -52,12 +52,12 @@ impl Prepared {
         let reason = wait("the node is out of service", || {
             let alarms = handle.health().alarms;
             let damaged = alarms.iter().find(|alarm| alarm.code == "damaged");
-            damaged.map(|alarm| alarm.detail.clone()).ok_or_else(|| handle.ready())
+            damaged.map(|alarm| alarm.detail.clone()).ok_or_else(|| handle.check_readiness())
         })
         .await;
         assert!(reason.contains("rolled back"), "{reason}");
         assert!(reason.contains("empty its data directory, and let it join again"), "{reason}");
-        assert!(handle.ready().unwrap_err().contains("rolled back"));
+        assert!(handle.check_readiness().unwrap_err().to_string().contains("rolled back"));
     }
 
     async fn assert_nothing_lost(&self) {
@@ -78,7 +78,8 @@ async fn node_with_a_rolled_back_disk_goes_out_of_service_without_affecting_othe
     // The leader is unchanged, and the third node catches up after its return.
     let leading = prepared.cluster.handle(prepared.leader);
     prepared.cluster.start(prepared.away).await;
-    wait("the third node is ready", || prepared.cluster.handle(prepared.away).ready()).await;
+    wait("the third node is ready", || prepared.cluster.handle(prepared.away).check_readiness())
+        .await;
     prepared.assert_nothing_lost().await;
     assert_eq!(leading.local_status().role, Role::Leader);
     write(&leading, "later").await.unwrap();
@@ -109,7 +110,8 @@ async fn node_with_a_copied_disk_does_not_vote_until_all_members_confirm_it() {
     prepared.cluster.start(prepared.set_back).await;
     prepared.cluster.start(prepared.away).await;
     let waits = wait("the copy waits for the third node", || {
-        let reason = prepared.cluster.handle(prepared.set_back).ready().unwrap_err();
+        let reason =
+            prepared.cluster.handle(prepared.set_back).check_readiness().unwrap_err().to_string();
         if reason.contains("is a copy") { Ok(reason) } else { Err(reason) }
     })
     .await;

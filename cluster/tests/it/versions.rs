@@ -95,8 +95,11 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
     let name = cluster.configs[follower].name.clone();
     let leader = cluster.handle(cluster.leader().await);
     cluster.stop(follower).await;
-    let held_back =
-        leader.raise_version(actor(), Vec::new(), TIMEOUT).await.expect_err("one is down");
+    let held_back = leader
+        .raise_version(actor(), Vec::new(), TIMEOUT)
+        .await
+        .expect_err("one is down")
+        .to_string();
     let RaiseError::HeldBack(reason) = held_back else { panic!("{held_back}") };
     assert!(reason.contains(&name) && reason.contains("down"), "{reason}");
     let refused = remember(&leader).await.expect_err("the cluster has the first version");
@@ -186,7 +189,8 @@ async fn upgrade_excludes_a_lost_member_by_id_but_never_one_that_responds() {
     let lost_id = cluster.handle(lost).node_id();
     cluster.stop(lost).await;
     let others = cluster.running().iter().map(Handle::node_id).collect();
-    let held_back = leader.raise_version(actor(), others, TIMEOUT).await.expect_err("one is down");
+    let held_back =
+        leader.raise_version(actor(), others, TIMEOUT).await.expect_err("one is down").to_string();
     let RaiseError::HeldBack(reason) = held_back else { panic!("{held_back}") };
     assert!(reason.contains(&format!("--without {lost_id}")), "{reason}");
     let raised = leader.raise_version(actor(), vec![lost_id], TIMEOUT).await.unwrap();
@@ -206,10 +210,10 @@ async fn new_cluster_starts_at_the_highest_version_that_all_members_support() {
     }
     cluster.wait_ready().await;
     let leader = cluster.handle(cluster.leader().await);
-    assert_eq!(leader.common_version(TIMEOUT).await, Ok(VERSION));
+    assert_eq!(leader.max_common_version(TIMEOUT).await, Ok(VERSION));
     let follower = cluster.follower().await;
     cluster.stop(follower).await;
-    let missing = leader.common_version(TIMEOUT).await.expect_err("one is down");
+    let missing = leader.max_common_version(TIMEOUT).await.expect_err("one is down").to_string();
     assert!(missing.contains(&cluster.configs[follower].name), "{missing}");
 }
 

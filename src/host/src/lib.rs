@@ -1,6 +1,7 @@
 //! The process's interface to its host: clock, environment, files, signals and exit codes.
 
 pub mod clock;
+mod compat;
 pub mod environment;
 pub mod exit;
 pub mod parent;

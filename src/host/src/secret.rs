@@ -3,11 +3,38 @@
 use std::fmt;
 
 use peat_gateway_cluster::saved_text::{trim, unquoted};
+use thiserror::Error;
 use zeroize::Zeroizing;
 
 /// A secret string, such as a token. `Debug` redacts it, and its memory is zeroed on drop.
 #[derive(Clone)]
 pub struct Secret(Zeroizing<String>);
+
+/// Why a text isn't a usable secret. The message completes "the secret is …" and reveals nothing of the text.
+#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+#[error("{}", self.as_str())]
+pub enum SecretError {
+    /// The text is blank.
+    Empty,
+    /// The secret is enclosed in quotes.
+    Quoted,
+    /// The secret follows a variable name.
+    EnvFileLine,
+    /// The secret follows a header name or an authorization scheme.
+    HttpHeader,
+}
+
+impl SecretError {
+    /// Returns the message.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Empty => "empty",
+            Self::Quoted => "in quotes, which would become part of it; remove them",
+            Self::EnvFileLine => "a whole line of an env file; remove the name and the '='",
+            Self::HttpHeader => "a whole HTTP header; remove everything before the token",
+        }
+    }
+}
 
 impl Secret {
     /// Wraps a string.
@@ -19,9 +46,8 @@ impl Secret {
     /// invisible characters and empty lines are ignored.
     ///
     /// # Errors
-    /// The text is empty, or contains more than the secret. The message completes "the secret is …" and
-    /// reveals nothing of the text.
-    pub fn saved(text: &str) -> Result<Self, &'static str> {
+    /// The text is empty, or contains more than the secret.
+    pub fn parse(text: &str) -> Result<Self, SecretError> {
         let mut kept = Zeroizing::new(String::with_capacity(text.len()));
         for line in text.lines().map(trim).filter(|line| !line.is_empty()) {
             check_bare(line)?;
@@ -30,7 +56,7 @@ impl Secret {
             }
             kept.push_str(line);
         }
-        if kept.is_empty() { Err("empty") } else { Ok(Self(kept)) }
+        if kept.is_empty() { Err(SecretError::Empty) } else { Ok(Self(kept)) }
     }
 
     /// Returns the secret itself; the caller must not log it.
@@ -46,18 +72,18 @@ impl Secret {
 
 /// Rejects quotes and prefixes that were copied along with a secret. Treating them as part of the secret
 /// would lock everyone out.
-fn check_bare(line: &str) -> Result<(), &'static str> {
+fn check_bare(line: &str) -> Result<(), SecretError> {
     let begins_with = |start: &str| {
         line.get(..start.len()).is_some_and(|begun| begun.eq_ignore_ascii_case(start))
     };
     if unquoted(line) != line {
-        return Err("in quotes, which would become part of it; remove them");
+        return Err(SecretError::Quoted);
     }
     if ["PEAT_", "export PEAT_"].into_iter().any(begins_with) && line.contains('=') {
-        return Err("a whole line of an env file; remove the name and the '='");
+        return Err(SecretError::EnvFileLine);
     }
     if ["Bearer ", "Authorization:"].into_iter().any(begins_with) {
-        return Err("a whole HTTP header; remove everything before the token");
+        return Err(SecretError::HttpHeader);
     }
     Ok(())
 }
@@ -76,9 +102,9 @@ mod tests {
     fn surrounding_whitespace_and_bom_are_ignored() {
         for text in ["canary", "canary\n", "\u{feff}canary \r\n\r\n", "\tcanary\u{a0}", "\ncanary"]
         {
-            assert_eq!(Secret::saved(text).unwrap().expose(), "canary", "{text:?}");
+            assert_eq!(Secret::parse(text).unwrap().expose(), "canary", "{text:?}");
         }
-        let several = Secret::saved("one \r\n\r\n two\r\n").unwrap();
+        let several = Secret::parse("one \r\n\r\n two\r\n").unwrap();
         assert_eq!((several.expose(), several.first()), ("one\ntwo", "one"));
     }
 
@@ -94,10 +120,10 @@ mod tests {
             ("authorization: bearer canary", "HTTP header"),
             (" \u{feff}\n", "empty"),
         ] {
-            let refused = Secret::saved(text).unwrap_err();
+            let refused = Secret::parse(text).unwrap_err().to_string();
             assert!(refused.contains(reason) && !refused.contains("canary"), "{text}: {refused}");
         }
         // Base64 padding is not an assignment.
-        assert!(Secret::saved("Q0FOQVJZ=").is_ok());
+        assert!(Secret::parse("Q0FOQVJZ=").is_ok());
     }
 }

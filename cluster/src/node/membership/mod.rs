@@ -32,6 +32,7 @@ pub(super) mod watch;
 use peat_gateway_state::query;
 
 use super::core::Core;
+use crate::error::ReadinessError;
 use crate::membership::{MembershipConfig, MembershipView};
 
 /// Returns this node's view of the membership.
@@ -54,7 +55,7 @@ pub(crate) fn membership_view(core: &Core) -> MembershipView {
 pub(crate) fn check_counts_for_quorum(
     core: &Core,
     config: &MembershipConfig,
-) -> Result<(), String> {
+) -> Result<(), ReadinessError> {
     if config.orchestrator.is_none() {
         return Ok(());
     }
@@ -62,6 +63,6 @@ pub(crate) fn check_counts_for_quorum(
     let voter_sets = membership.membership().get_joint_config();
     match voter_sets.iter().all(|voters| voters.contains(&core.node_id().0)) {
         true => Ok(()),
-        false => Err("this node is not a voter yet; it is promoted once it catches up".to_owned()),
+        false => Err(ReadinessError::NotVoter),
     }
 }

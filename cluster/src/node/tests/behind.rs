@@ -136,8 +136,8 @@ async fn node_with_high_apply_lag_is_not_ready_and_rejects_reads_that_require_fr
     let store = behind.parts.core.store.clone();
     let hold = store.hold_apply();
     write_many(&cluster, leader, "org").await;
-    wait("the node reports its lag", || match behind.ready() {
-        Err(reason) if reason.contains("not applied here yet") => Ok(()),
+    wait("the node reports its lag", || match behind.check_readiness() {
+        Err(reason) if reason.to_string().contains("not applied here yet") => Ok(()),
         other => Err(other),
     })
     .await;

@@ -46,7 +46,7 @@ async fn leader_whose_clock_jumps_timestamps_nothing_and_transfers_leadership() 
     alarms_seen(&cluster.handle(new), &handle, &["clock_wrong"]).await;
     let offset_ms = handle.health().clock_offset_ms.unwrap();
     assert!((half_an_hour_ms..4_000_000).contains(&offset_ms.unsigned_abs()), "{offset_ms}");
-    assert_eq!(handle.ready(), Ok(()), "the node still follows and serves");
+    assert_eq!(handle.check_readiness(), Ok(()), "the node still follows and serves");
 
     plant(&handle, Duration::ZERO);
     alarms_are(&handle, &[]).await;

@@ -25,7 +25,7 @@ async fn is_out_of_service(cluster: &mut Cluster, place: usize, because: &str) {
         let refused = handle.read(consistency, TIMEOUT).await.err();
         assert!(matches!(refused, Some(ReadIndexError::OutOfService(_))), "{refused:?}");
     }
-    let reason = handle.ready().unwrap_err();
+    let reason = handle.check_readiness().unwrap_err().to_string();
     assert!(reason.contains(because) && reason.contains("remove this node"), "{reason}");
     let path = cluster.configs[place].data_dir.join("OUT-OF-SERVICE");
     wait("the directory is marked", || path.metadata().map(drop)).await;

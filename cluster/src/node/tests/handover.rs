@@ -21,7 +21,7 @@ async fn every_node_stays_ready_and_accepts_writes_during_leadership_transfer() 
             let (handle, ended) = (cluster.handle(node), ended.clone());
             tokio::spawn(async move {
                 while !ended.load(Ordering::Relaxed) {
-                    assert_eq!(handle.ready(), Ok(()), "node {node}");
+                    assert_eq!(handle.check_readiness(), Ok(()), "node {node}");
                     tokio::time::sleep(LOOK_PAUSE).await;
                 }
             })

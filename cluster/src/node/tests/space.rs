@@ -28,7 +28,7 @@ async fn leader_low_on_space_transfers_leadership_to_a_node_with_space() {
     // A single follower that is low on space still forwards writes, and the leader sees its alarm.
     write(&handle, "through-the-short-one").await.unwrap();
     alarms_seen(&cluster.handle(new), &handle, &["no_space"]).await;
-    assert_eq!(handle.ready(), Ok(()), "it can serve");
+    assert_eq!(handle.check_readiness(), Ok(()), "it can serve");
     plant(&handle, ROOMY);
     alarms_are(&handle, &[]).await;
 }

@@ -20,8 +20,8 @@ async fn leader_with_a_stalled_disk_steps_down_and_serves_again_after_recovery()
     let hold = store.syncs().hold();
     // A write is needed to have a sync in flight.
     write(&cluster.handle((stuck + 1) % 3), "meanwhile").await.ok();
-    wait("the node reports a stalled disk", || match handle.ready() {
-        Err(reason) if reason.contains("a sync of the data directory") => Ok(()),
+    wait("the node reports a stalled disk", || match handle.check_readiness() {
+        Err(reason) if reason.to_string().contains("a sync of the data directory") => Ok(()),
         other => Err(other),
     })
     .await;
@@ -50,7 +50,7 @@ async fn follower_with_a_slow_disk_stays_in_contact_with_its_leader() {
     // Longer than a leader may be silent.
     let end = Instant::now() + cluster.configs[0].timing.election_timeout_max * 4;
     while Instant::now() < end {
-        assert_eq!(slow.ready(), Ok(()));
+        assert_eq!(slow.check_readiness(), Ok(()));
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     drop(hold);
@@ -70,7 +70,7 @@ async fn follower_with_a_stalled_disk_does_not_affect_other_nodes() {
         write(&cluster.handle(leader), &format!("org{number}")).await.unwrap();
     }
     alarms_are(&handle, &["disk_stalled"]).await;
-    assert!(handle.ready().is_err());
+    assert!(handle.check_readiness().is_err());
     assert!(leads(&cluster.handle(leader)));
     drop(hold);
     cluster.wait_ready().await;

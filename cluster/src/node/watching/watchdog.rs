@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::error::LivenessError;
 use crate::health::AlarmCode;
 use crate::node::core::{Core, SharedCore};
 use crate::node::transfer::stop_leading;
@@ -73,15 +74,10 @@ fn stalled(core: &SharedCore, took: Duration, limit: Duration) {
 }
 
 /// Fails once a sync has hung for `stall_restart`, so that a supervisor restarts the process.
-pub(crate) fn alive(core: &Core) -> Result<(), String> {
+pub(crate) fn check_liveness(core: &Core) -> Result<(), LivenessError> {
     let limit = core.timing.storage.stall_restart;
     match core.store.syncs().under_way().filter(|took| !limit.is_zero() && *took >= limit) {
-        Some(took) => Err(format!(
-            "a sync of the data directory has been running for {} s, and the limit is {} s; check the \
-             disk, then restart the process",
-            took.as_secs(),
-            limit.as_secs()
-        )),
+        Some(elapsed) => Err(LivenessError::SyncStuck { elapsed, limit }),
         None => Ok(()),
     }
 }

@@ -205,7 +205,7 @@ impl Cluster {
 
     pub(crate) async fn wait_ready(&self) {
         for handle in self.running() {
-            wait("the node is ready", || handle.ready()).await;
+            wait("the node is ready", || handle.check_readiness()).await;
         }
     }
 
