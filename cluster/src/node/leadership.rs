@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use peat_gateway_state::command::ClaimEpoch;
@@ -24,8 +25,8 @@ use crate::status::Leadership;
 /// Timeout for one claim, after which it is retried.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
 /// Initial backoff after a failed claim; doubles up to the maximum.
-const CLAIM_PAUSE: Duration = Duration::from_millis(20);
-const CLAIM_PAUSE_MAX: Duration = Duration::from_secs(1);
+const CLAIM_BACKOFF_MIN: Duration = Duration::from_millis(20);
+const CLAIM_BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 type ServerMetrics = openraft::type_config::alias::WatchReceiverOf<
     TypeConfig,
@@ -113,8 +114,11 @@ async fn claim(
         method: None,
     };
     let claim = Envelope::new(actor, Command::ClaimEpoch(ClaimEpoch { term, node }));
-    let mut pause = CLAIM_PAUSE;
-    loop {
+    let backoff = ExponentialBuilder::new()
+        .with_min_delay(CLAIM_BACKOFF_MIN)
+        .with_max_delay(CLAIM_BACKOFF_MAX)
+        .without_max_times();
+    for delay in backoff.build() {
         match proposals.propose_leader_work(&claim, CLAIM_TIMEOUT).await {
             Ok(committed) => match committed.outcome {
                 Outcome::EpochClaimed(epoch) => {
@@ -126,7 +130,6 @@ async fn claim(
             },
             Err(error) => tracing::info!(term, %error, "could not claim an epoch yet"),
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(CLAIM_PAUSE_MAX);
+        tokio::time::sleep(delay).await;
     }
 }

@@ -5,9 +5,12 @@
 //! tokio's `select!`), openraft's election timeouts, our IDs and every `Instant`. On a thread that isn't
 //! running a simulation, both functions behave like libc's.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_uint, c_void};
 use std::time::Duration;
+
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
 
 /// Unix time at which simulations begin: 2027-01-15.
 const EPOCH: Duration = Duration::from_secs(1_800_000_000);
@@ -16,14 +19,14 @@ const BOOT: Duration = Duration::from_secs(1_000);
 
 thread_local! {
     static ACTIVE: Cell<bool> = const { Cell::new(false) };
-    static RANDOM: Cell<u64> = const { Cell::new(0) };
+    static RANDOM: RefCell<SplitMix64> = RefCell::new(SplitMix64::seed_from_u64(0));
     static ELAPSED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
     static WALL_OFFSET: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 /// Permanently switches this thread to seeded random numbers and simulated clocks.
 pub(super) fn close(seed: u64) {
-    RANDOM.set(seed);
+    RANDOM.set(SplitMix64::seed_from_u64(seed));
     ACTIVE.set(true);
 }
 
@@ -41,13 +44,9 @@ pub(super) fn set_wall_offset(offset: Duration) {
     WALL_OFFSET.set(offset);
 }
 
-/// The next number of this thread's sequence (SplitMix64).
+/// The next number of this thread's sequence.
 fn next() -> u64 {
-    let state = RANDOM.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
-    RANDOM.set(state);
-    let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
+    RANDOM.with_borrow_mut(Rng::next_u64)
 }
 
 /// Replaces libc's `getrandom`. `buffer` must have room for `length` bytes.

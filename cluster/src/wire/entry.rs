@@ -216,19 +216,19 @@ mod tests {
     fn decoding_never_panics_on_arbitrary_bytes_with_a_valid_checksum() {
         let seed = getrandom::u64().unwrap();
         eprintln!("seed {seed}");
-        let mut random = crate::store::tests::Random::new(seed);
+        let mut random = fastrand::Rng::with_seed(seed);
         let end = Instant::now() + Duration::from_secs(2);
         while Instant::now() < end {
             let samples = samples();
-            let mut body = if random.below(2) == 0 {
-                (0..random.below(64)).map(|_| random.below(256) as u8).collect::<Vec<_>>()
+            let mut body = if random.bool() {
+                (0..random.u64(..64)).map(|_| random.u8(..)).collect::<Vec<_>>()
             } else {
-                encode(&samples[random.below(3) as usize]).to_vec()
+                encode(&samples[random.usize(..3)]).to_vec()
             };
-            for _ in 0..random.below(4) {
-                let at = random.below(body.len() as u64 + 1) as usize;
+            for _ in 0..random.u64(..4) {
+                let at = random.usize(..=body.len());
                 if at < body.len() {
-                    body[at] = random.below(256) as u8;
+                    body[at] = random.u8(..);
                 }
             }
             let checksum = crc32c::crc32c(&body);

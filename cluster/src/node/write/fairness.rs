@@ -423,15 +423,8 @@ mod tests {
 
     #[test]
     fn random_work_never_exceeds_a_bound_and_always_drains() {
-        use std::hash::{BuildHasher, Hasher, RandomState};
-        let seed = RandomState::new().build_hasher().finish();
-        let mut state = seed | 1;
-        let mut random = |below: u64| {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            state % below
-        };
+        let seed = getrandom::u64().unwrap();
+        let mut random = fastrand::Rng::with_seed(seed);
         let places = FairPermits::new(limits());
         let (mut held, mut turns) = (Vec::new(), Vec::new());
         for _ in 0..20_000 {
@@ -439,20 +432,20 @@ mod tests {
                 let state = places.lock();
                 state.queues.iter().map(|(key, queue)| (key.clone(), queue.under_way)).collect()
             };
-            match random(3) {
-                0 => match ask(&places, ["a", "b", "c", "d"][random(4) as usize]) {
+            match random.u8(..3) {
+                0 => match ask(&places, ["a", "b", "c", "d"][random.usize(..4)]) {
                     Ok(PermitRequest::Place(place)) => held.push(place),
                     Ok(PermitRequest::Turn(turn)) => turns.push(turn),
                     Err(_) => {}
                 },
-                1 if !held.is_empty() => drop(held.swap_remove(random(held.len() as u64) as usize)),
+                1 if !held.is_empty() => drop(held.swap_remove(random.usize(..held.len()))),
                 _ if !turns.is_empty() => {
                     let mut turn: oneshot::Receiver<WritePermit> =
-                        turns.swap_remove(random(turns.len() as u64) as usize);
+                        turns.swap_remove(random.usize(..turns.len()));
                     match turn.try_recv() {
                         Ok(place) => held.push(place),
                         // Occasionally cancels; otherwise keeps waiting.
-                        Err(_) if random(4) == 0 => drop(turn),
+                        Err(_) if random.u8(..4) == 0 => drop(turn),
                         Err(_) => turns.push(turn),
                     }
                 }

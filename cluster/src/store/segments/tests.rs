@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::raft::{Entry, LogCommand};
-use crate::store::tests::{Random, copy};
+use crate::store::tests::copy;
 use crate::wire::stored::log_id;
 
 /// Size of a command, chosen so that about thirty entries fill a segment.
@@ -126,7 +126,7 @@ impl Written {
 fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
     let seed = getrandom::u64().unwrap();
     eprintln!("seed {seed}");
-    let mut random = Random::new(seed);
+    let mut random = fastrand::Rng::with_seed(seed);
     for _ in 0..40 {
         let mut folder = tempfile::tempdir().unwrap();
         let mut segments = Segments::open(folder.path()).unwrap();
@@ -143,11 +143,10 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
         for _ in 0..60 {
             let next = known.log.last().map(|entry| entry.log_id).or(known.purged);
             let next = next.map_or(1, |id| id.index + 1);
-            match random.below(8) {
+            match random.u64(..8) {
                 0 if known.log.len() > 1 => {
                     // A new leader's entries replace the last ones.
-                    let kept =
-                        known.log.len() - 1 - random.below(known.log.len() as u64 - 1) as usize;
+                    let kept = known.log.len() - 1 - random.usize(..known.log.len() - 1);
                     known.log.truncate(kept);
                     // Entries need not survive once their truncation has begun.
                     known.synced.retain(|entry| known.log.contains(entry));
@@ -155,7 +154,7 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
                     term += 1;
                 }
                 1 if known.log.len() > 2 => {
-                    let id = known.log[random.below(known.log.len() as u64) as usize].log_id;
+                    let id = known.log[random.usize(..known.log.len())].log_id;
                     known.log.retain(|entry| entry.log_id.index > id.index);
                     known.purged = Some(id);
                     known.ever_purged.insert(id);
@@ -173,7 +172,7 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
                     known.synced(&segments);
                 }
                 _ => {
-                    let count = 1 + random.below(20);
+                    let count = random.u64(1..=20);
                     let added: Vec<_> =
                         (next..next + count).map(|index| entry(term, index)).collect();
                     append(&segments, &added);
@@ -188,13 +187,17 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
 }
 
 /// Opens a possible state of the files after a crash, and checks the log.
-fn crashed(segments: &Segments, known: &Written, random: &mut Random) -> (Segments, TempDir) {
-    if random.below(2) == 0 {
+fn crashed(
+    segments: &Segments,
+    known: &Written,
+    random: &mut fastrand::Rng,
+) -> (Segments, TempDir) {
+    if random.bool() {
         segments.hand_over().unwrap();
     }
     let left = tempfile::tempdir().unwrap();
     copy(&segments.folder, left.path());
-    if random.below(3) > 0 {
+    if random.u64(..3) > 0 {
         lose_power(left.path(), known.disk.path(), random);
     }
     let found = start(left.path());
@@ -214,10 +217,10 @@ fn crashed(segments: &Segments, known: &Written, random: &mut Random) -> (Segmen
 }
 
 /// Randomly reverts sectors that were written since the files were copied to `disk`.
-fn lose_power(folder: &Path, disk: &Path, random: &mut Random) {
+fn lose_power(folder: &Path, disk: &Path, random: &mut fastrand::Rng) {
     for file in fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()) {
         let synced = fs::read(disk.join(file.file_name().unwrap()));
-        if synced.is_err() && random.below(2) == 0 {
+        if synced.is_err() && random.bool() {
             // The file's directory entry wasn't synced either.
             fs::remove_file(&file).unwrap();
             continue;
@@ -225,7 +228,7 @@ fn lose_power(folder: &Path, disk: &Path, random: &mut Random) {
         let (mut left, mut synced) = (fs::read(&file).unwrap(), synced.unwrap_or_default());
         synced.resize(left.len(), 0);
         for (left, synced) in left.chunks_mut(512).zip(synced.chunks(512)) {
-            if random.below(2) == 0 {
+            if random.bool() {
                 left.copy_from_slice(synced);
             }
         }

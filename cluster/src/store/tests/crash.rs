@@ -9,7 +9,7 @@ use std::time::Duration;
 use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
 
-use super::{Random, append, apply, blank, last_index, open, vote};
+use super::{append, apply, blank, last_index, open, vote};
 use crate::wire::stored::log_id;
 
 /// The environment variable that passes the data directory to the child.
@@ -24,7 +24,7 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
     let directory = tempfile::tempdir().unwrap();
     let seed = getrandom::u64().unwrap();
     eprintln!("seed {seed}");
-    let mut random = Random::new(seed);
+    let mut random = fastrand::Rng::with_seed(seed);
     let (mut entry, mut term) = (0, 0);
     for round in 0..KILLS {
         let mut child = Command::new(std::env::current_exe().unwrap())
@@ -55,7 +55,7 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
             // On a slow disk, every earlier child may have been killed before its first vote.
             votes.recv_timeout(crate::support::PATIENCE).expect("the child saves a vote");
         }
-        std::thread::sleep(Duration::from_millis(150 + random.below(300)));
+        std::thread::sleep(Duration::from_millis(random.u64(150..450)));
         child.kill().unwrap();
         child.wait().unwrap();
         for line in reader.join().unwrap() {
@@ -96,18 +96,18 @@ async fn write_until_killed(data: &std::path::Path) {
     let mut term = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
     let behind = reader.try_get_log_entries(store.view().applied_index() + 1..next).await.unwrap();
     apply(&mut machine, behind).await;
-    let mut random = Random::new(next);
+    let mut random = fastrand::Rng::with_seed(next);
     // The lock is taken per line: the harness writes to the same pipe.
     let say = |text: String| std::io::stdout().lock().write_all(text.as_bytes()).unwrap();
     say("\n".to_owned());
     loop {
-        let count = 1 + random.below(20);
+        let count = random.u64(1..=20);
         append(&mut log, (next..next + count).map(blank)).await;
         next += count;
         say(format!("entry {} .\n", next - 1));
         let start = store.view().applied_index() + 1;
         apply(&mut machine, (start..next).map(blank)).await;
-        match random.below(10) {
+        match random.u64(..10) {
             0 => {
                 term += 1;
                 log.save_vote(&vote(term, 1)).await.unwrap();

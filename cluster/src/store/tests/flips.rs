@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use peat_gateway_state::{Family, Space};
 use tempfile::TempDir;
 
-use super::{Random, append, apply, copy, create_organization, open, populate};
+use super::{append, apply, copy, create_organization, open, populate};
 use crate::raft::Entry;
 use crate::store::layout::{Db, database_options};
 use crate::store::scrub::{ScrubFailure, ScrubStats, ScrubThrottle};
@@ -96,10 +96,10 @@ fn files(root: &Path, of_kind: &dyn Fn(&str) -> bool) -> Vec<PathBuf> {
     found
 }
 
-fn flip(path: &Path, random: &mut Random) -> String {
+fn flip(path: &Path, random: &mut fastrand::Rng) -> String {
     let mut bytes = fs::read(path).unwrap();
-    let at = random.below(bytes.len() as u64) as usize;
-    let bit = random.below(8);
+    let at = random.usize(..bytes.len());
+    let bit = random.u64(..8);
     bytes[at] ^= 1 << bit;
     fs::write(path, bytes).unwrap();
     format!("bit {bit} of byte {at} of {}", path.file_name().unwrap().display())
@@ -151,7 +151,7 @@ async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[
     let flips = std::env::var("PEAT_TEST_FLIPS").ok().and_then(|text| text.parse().ok());
     let flips: u64 = flips.unwrap_or(FLIPS);
     eprintln!("{kind}: {flips} flips; reproduce with PEAT_TEST_SEED={seed}");
-    let mut random = Random::new(seed);
+    let mut random = fastrand::Rng::with_seed(seed);
     let root = TempDir::new().unwrap();
     let wanted = original(&root.path().join("original")).await;
     let mut ends: BTreeMap<FlipOutcome, u64> = BTreeMap::new();
@@ -159,7 +159,7 @@ async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[
         let path = root.path().join(format!("flip-{number}"));
         copy(&root.path().join("original"), &path);
         let files = files(&path, of_kind);
-        let file = &files[random.below(files.len() as u64) as usize];
+        let file = &files[random.usize(..files.len())];
         let what = flip(file, &mut random);
         eprintln!("{kind}: {what}");
         let (end, said) = examine(&path, &wanted).await;

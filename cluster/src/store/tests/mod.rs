@@ -39,24 +39,6 @@ use crate::wire::stored::log_id;
 /// The cluster ID used in these tests.
 const CLUSTER: [u8; 16] = *b"cluster of tests";
 
-/// A small random number generator. Tests print its seed.
-pub(crate) struct Random(u64);
-
-impl Random {
-    pub(crate) fn new(seed: u64) -> Self {
-        Self(seed | 1)
-    }
-
-    /// Returns a number below `bound`, which must be greater than 0.
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        // Xorshift64*: good enough to pick cases.
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) % bound
-    }
-}
-
 fn open(path: &Path) -> Store {
     Store::open(path).unwrap().store
 }

@@ -10,8 +10,7 @@ use peat_gateway_state::space::Reader;
 use peat_gateway_state::{Family, Space};
 
 use super::{
-    CLUSTER, Random, apply, blank, copy, create_organization, membership, open, organization_id,
-    populate,
+    CLUSTER, apply, blank, copy, create_organization, membership, open, organization_id, populate,
 };
 use crate::store::layout::state_column;
 use crate::store::{SnapshotData, SnapshotFile, Store, StoreError};
@@ -162,15 +161,15 @@ async fn every_corrupt_byte_of_a_snapshot_is_detected() {
     let store = open(directory.path());
     let seed = getrandom::u64().unwrap();
     eprintln!("seed {seed}");
-    let mut random = Random::new(seed);
+    let mut random = fastrand::Rng::with_seed(seed);
     let end = Instant::now() + Duration::from_secs(2);
     while Instant::now() < end {
         let mut damaged = bytes.clone();
         // Most of the file is header padding, so pick from the rest more often.
-        let from = if random.below(4) == 0 { 0 } else { 128 << 10 };
-        let at = (from + random.below(bytes.len() as u64 - from)) as usize;
-        damaged[at] ^= 1 << random.below(8);
-        if random.below(3) == 0 {
+        let from = if random.u64(..4) == 0 { 0 } else { 128 << 10 };
+        let at = (from + random.u64(..bytes.len() as u64 - from)) as usize;
+        damaged[at] ^= 1 << random.u64(..8);
+        if random.u64(..3) == 0 {
             damaged.truncate(at + 1);
         }
         assert!(receive(&store, &damaged).await.is_err(), "byte {at}");

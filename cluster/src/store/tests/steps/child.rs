@@ -17,7 +17,7 @@ use super::{SEED, SNAPSHOT_AT, SNAPSHOTS, is_true, snapshot_path};
 use crate::raft::Entry;
 use crate::store::steps;
 use crate::store::tests::{
-    CLUSTER, Random, append, apply, command, create_organization, filled, initialize, last_index,
+    CLUSTER, append, apply, command, create_organization, filled, initialize, last_index,
     membership, open, organization_id, snapshot, vote,
 };
 use crate::wire::stored::log_id;
@@ -84,7 +84,7 @@ fn say(text: &str) {
 
 pub(super) async fn work(data: &Path) {
     let snapshots = PathBuf::from(std::env::var(SNAPSHOTS).unwrap());
-    let mut random = Random::new(std::env::var(SEED).unwrap().parse().unwrap());
+    let mut random = fastrand::Rng::with_seed(std::env::var(SEED).unwrap().parse().unwrap());
     // Terminate any line that the harness has started. Without a period, that line is not an acknowledgment.
     std::io::stdout().lock().write_all(b"\n").unwrap();
     let store = open(data);
@@ -116,7 +116,7 @@ pub(super) async fn work(data: &Path) {
     apply(&mut machine, behind).await;
 
     for turn in 0..TURNS {
-        let count = 1 + random.below(5);
+        let count = random.u64(1..=5);
         append(&mut log, (next..next + count).map(entry)).await;
         next += count;
         say(&format!("entry {}", next - 1));
@@ -129,7 +129,7 @@ pub(super) async fn work(data: &Path) {
                 say(&format!("vote {term}"));
             }
             1 => {
-                let last = next + random.below(4);
+                let last = next + random.u64(..4);
                 append(&mut log, (next..=last).map(|index| filled(index, 90))).await;
                 say(&format!("foreign {next} {last}"));
                 say("truncating");
@@ -140,7 +140,7 @@ pub(super) async fn work(data: &Path) {
                 let built = snapshot::build(&store).await;
                 drop(snapshot::bytes_of(&built).await);
             }
-            4 => log.purge(log_id(1, next - 1 - random.below(next - 1).min(3))).await.unwrap(),
+            4 => log.purge(log_id(1, next - 1 - random.u64(..next - 1).min(3))).await.unwrap(),
             _ => {
                 let Some(index) = SNAPSHOT_AT.into_iter().find(|index| *index >= next) else {
                     continue;

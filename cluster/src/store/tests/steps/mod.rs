@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 
 use peat_gateway_state::ids::Hash32;
 
-use super::{Random, apply, open};
+use super::{apply, open};
 use crate::raft::Entry;
 use crate::store::steps::{KILL_AT, Step};
 
@@ -42,13 +42,13 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
     let seed = number("PEAT_TEST_SEED").unwrap_or_else(|| getrandom::u64().unwrap());
     let rounds = number("PEAT_TEST_STEP_ROUNDS").unwrap_or(ROUNDS);
     eprintln!("seed {seed}; repeat with PEAT_TEST_SEED={seed}");
-    let mut random = Random::new(seed);
+    let mut random = fastrand::Rng::with_seed(seed);
     let truth = ReferenceLog::make().await;
 
     // A first run without a kill counts how often each step is reached.
     let directory = in_memory();
     let mut ledger = Ledger::default();
-    let run = truth.run(directory.path(), random.below(u64::MAX), None, &mut ledger);
+    let run = truth.run(directory.path(), random.u64(..), None, &mut ledger);
     assert!(run.ended, "the child failed without being killed:\n{}", run.output);
     verify::all(directory.path(), &ledger, &truth).await;
     let missed: Vec<_> = Step::ALL.iter().filter(|step| run.hits(**step) == 0).collect();
@@ -59,8 +59,8 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
         for step in Step::ALL {
             let directory = in_memory();
             let mut ledger = Ledger::default();
-            let hit = 1 + random.below(run.hits(*step));
-            let child_seed = random.below(u64::MAX);
+            let hit = 1 + random.u64(..run.hits(*step));
+            let child_seed = random.u64(..);
             let mut killed =
                 truth.run(directory.path(), child_seed, Some((*step, hit)), &mut ledger);
             if killed.ended {
@@ -76,9 +76,9 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
             kills += 1;
             // Half of the runs are killed again during recovery, before the test has inspected the
             // directory.
-            if random.below(2) == 0 {
-                let step = Step::ALL[random.below(Step::ALL.len() as u64) as usize];
-                let at = Some((step, 1 + random.below(2)));
+            if random.bool() {
+                let step = Step::ALL[random.usize(..Step::ALL.len())];
+                let at = Some((step, 1 + random.u64(..2)));
                 let again = truth.run(directory.path(), child_seed ^ 1, at, &mut ledger);
                 assert!(again.killed || again.ended, "then {step:?}:\n{}", again.output);
                 kills += u64::from(again.killed);
