@@ -55,25 +55,27 @@ pub enum EnrollmentError {
         max: usize,
     },
     /// The message exceeds the size limit.
-    #[error("decode an enrolment message: {bytes} bytes are over the limit of {MESSAGE_BYTES_MAX}")]
+    #[error(
+        "failed to decode enrollment message: it has {bytes} bytes; the limit is {MESSAGE_BYTES_MAX}"
+    )]
     TooLong {
         /// The length of the rejected message.
         bytes: usize,
     },
     /// The message is truncated.
-    #[error("decode an enrolment message: it ends inside its {field}")]
+    #[error("failed to decode enrollment message: truncated {field}")]
     Truncated {
         /// The name of the truncated field.
         field: &'static str,
     },
     /// A text field is not UTF-8.
-    #[error("decode an enrolment message: its {field} is not UTF-8")]
+    #[error("failed to decode enrollment message: the {field} is not UTF-8")]
     NotUtf8 {
         /// The name of the field with the invalid text.
         field: &'static str,
     },
     /// The tier byte is unknown.
-    #[error("decode an enrolment request: {byte} is not a tier")]
+    #[error("failed to decode enrollment request: unknown tier {byte}")]
     UnknownTier {
         /// The unrecognized value.
         byte: u8,
@@ -98,8 +100,8 @@ pub enum EnrollmentError {
     },
     /// The signature doesn't match the request and its subject key.
     #[error(
-        "verify an enrolment request: its signature is not that of its key; whoever sent it may not \
-         have that key"
+        "failed to verify enrollment request: the signature doesn't match the subject key; the sender \
+         may not have the private key"
     )]
     BadSignature,
 }

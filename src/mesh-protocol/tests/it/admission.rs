@@ -333,10 +333,10 @@ async fn invalid_request_is_denied_with_a_reason_and_reported_but_not_decided() 
     forged[40] ^= 1;
     let huge = vec![0; 600_000];
     for (message, expected) in [
-        (framed(&forged), "its signature is not that of its key"),
-        (framed(b"hello"), "it ends inside its subject key"),
-        (framed(b"hello")[..7].to_vec(), "it ends inside its announced length"),
-        (framed(&huge), "600000 bytes are over the limit of 65536"),
+        (framed(&forged), "the signature doesn't match the subject key"),
+        (framed(b"hello"), "truncated subject key"),
+        (framed(b"hello")[..7].to_vec(), "truncated announced length"),
+        (framed(&huge), "it has 600000 bytes; the limit is 65536"),
     ] {
         let (_connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
         // Like most devices, write the whole request before reading.
