@@ -47,9 +47,13 @@ pub(super) fn provider(
     }
     let ca_pem = identity.oidc_ca.as_ref().and_then(|file| {
         let text = environment.read_file(file).map_err(|error| error.to_string());
-        text.and_then(|text| pem::certificates(text.as_bytes()).map(|_| text))
-            .map_err(|why| given.problem(format!("identity.oidc_ca: {}: {why}", file.display())))
-            .ok()
+        text.and_then(|text| {
+            pem::parse_certificates(text.as_bytes())
+                .map(|_| text)
+                .map_err(|error| error.to_string())
+        })
+        .map_err(|why| given.problem(format!("identity.oidc_ca: {}: {why}", file.display())))
+        .ok()
     });
     let mut provider = oidc::Settings {
         issuer_url,

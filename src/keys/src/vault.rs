@@ -203,10 +203,9 @@ impl Vault {
     pub fn new(settings: VaultSettings) -> Result<Self, VaultError> {
         let VaultSettings { address, namespace, ca, login } = settings;
         let authorities = ca.map(|path| {
-            let found = pem::read(&path).and_then(|pem| {
-                pem::certificates(&pem).map_err(|why| format!("{}: {why}", path.display()))
-            });
-            found.map_err(VaultError::Ca)
+            let pem = pem::read_file(&path).map_err(|error| VaultError::Ca(error.to_string()))?;
+            pem::parse_certificates(&pem)
+                .map_err(|error| VaultError::Ca(format!("{}: {error}", path.display())))
         });
         let client = net::builder(authorities.transpose()?)
             .map_err(|error| VaultError::Proxy(error.to_string()))?;

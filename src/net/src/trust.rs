@@ -84,7 +84,7 @@ impl Verifier {
         let now = UNIX_EPOCH + Duration::from_secs(now.as_secs());
         let named = ParsedCertificate::try_from(shown)
             .and_then(|certificate| verify_server_name(&certificate, name));
-        given && named.is_ok() && pem::validity(shown).is_ok_and(|time| time.contains(&now))
+        given && named.is_ok() && pem::validity_period(shown).is_ok_and(|time| time.contains(&now))
     }
 }
 
