@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::dead_letters::DeadLetters;
 use super::feed;
-use super::journal::{Journal, WorkError};
+use super::journal::{BlockingReadError, Journal, WorkError, read_blocking};
 use super::sinks::Delivery;
 
 /// Maximum number of events per fetch.
@@ -55,8 +55,8 @@ pub(crate) enum Task {
 
 enum Completion {
     Told(LetterReport, Result<(), WorkError>),
-    Read(Result<Vec<DeadLetter>, String>),
-    Fetched(Vec<(u64, Result<Option<Delivery>, String>)>),
+    Read(Result<Vec<DeadLetter>, BlockingReadError>),
+    Fetched(Vec<(u64, Result<Option<Delivery>, Arc<BlockingReadError>>)>),
     Rested,
 }
 
@@ -217,7 +217,9 @@ impl<J: Journal> DeadLetterSync<J> {
     fn read(&mut self) {
         self.is_talking = true;
         let sink = self.sink.clone();
-        let read = self.off_runtime(move |journal| journal.letters(&sink.org_id, &sink.sink_id));
+        let read = read_blocking(&self.journal, move |journal| {
+            journal.letters(&sink.org_id, &sink.sink_id)
+        });
         self.answers.push(Box::pin(read.map(Completion::Read)));
     }
 
@@ -229,7 +231,7 @@ impl<J: Journal> DeadLetterSync<J> {
         self.is_fetching = true;
         let Sink { org_id, sink_id, unwrap_value, .. } = self.sink.clone();
         let asked = sequences.clone();
-        let read = self.off_runtime(move |journal| {
+        let read = read_blocking(&self.journal, move |journal| {
             let one = |sequence: &u64| {
                 let event = journal.letter_event(&org_id, &sink_id, *sequence)?;
                 Ok(event.map(|event| {
@@ -241,7 +243,7 @@ impl<J: Journal> DeadLetterSync<J> {
         self.answers.push(Box::pin(read.map(move |read| {
             let events = match read {
                 Ok(events) => events.into_iter().map(Ok).collect(),
-                Err(reason) => vec![Err(reason); sequences.len()],
+                Err(reason) => vec![Err(Arc::new(reason)); sequences.len()],
             };
             Completion::Fetched(sequences.into_iter().zip(events).collect())
         })));
@@ -250,20 +252,5 @@ impl<J: Journal> DeadLetterSync<J> {
     fn rest(&mut self) {
         self.is_talking = true;
         self.answers.push(Box::pin(tokio::time::sleep(PAUSE).map(|()| Completion::Rested)));
-    }
-
-    /// Runs a read on a blocking thread, because the store may block on disk I/O.
-    fn off_runtime<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&J) -> Result<T, ReadError> + Send + 'static,
-    ) -> BoxFuture<'static, Result<T, String>> {
-        let journal = Arc::clone(&self.journal);
-        let reading = tokio::task::spawn_blocking(move || read(&journal));
-        Box::pin(async move {
-            match reading.await {
-                Ok(read) => read.map_err(|error| error.to_string()),
-                Err(error) => Err(error.to_string()),
-            }
-        })
     }
 }

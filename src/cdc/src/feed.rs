@@ -14,7 +14,7 @@ use peat_gateway_state::record::SinkFilter;
 use tokio::sync::mpsc;
 
 use super::content::Contents;
-use super::journal::Journal;
+use super::journal::{BlockingReadError, Journal, read_blocking};
 use super::sinks::Delivery;
 use super::{encoder, unwrap};
 
@@ -120,21 +120,18 @@ async fn catch_up(
     Some(after)
 }
 
-/// Reads one batch on a blocking thread, because the store may block on disk I/O.
+/// Reads and encodes one batch on a blocking thread.
 async fn read<J: Journal>(
     journal: &Arc<J>,
     source: &Arc<Source>,
     after: u64,
-) -> Result<Option<Batch>, String> {
-    let (journal, source) = (Arc::clone(journal), Arc::clone(source));
-    let reading = tokio::task::spawn_blocking(move || {
+) -> Result<Option<Batch>, BlockingReadError> {
+    let source = Arc::clone(source);
+    read_blocking(journal, move |journal| {
         let events = journal.events(&source.org_id, after)?;
-        Ok::<_, peat_gateway_state::ReadError>(batch(&source, after, &events))
-    });
-    match reading.await {
-        Ok(read) => read.map_err(|error| error.to_string()),
-        Err(error) => Err(error.to_string()),
-    }
+        Ok(batch(&source, after, &events))
+    })
+    .await
 }
 
 /// Encodes an event for delivery.

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use peat_gateway_cluster::{Changes, ProposeError};
-use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_keys::{Binding, KeyError, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
     CommitCursors, CursorAdvance, DELIVERY_FROM, ENVELOPE_BYTES_MAX, IDENTITY_FROM, LetterReport,
@@ -22,6 +23,7 @@ use peat_gateway_state::{Command, Outcome, ReadError, Reader, Refusal, RefusalKi
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 use tokio::sync::watch;
+use tokio::task::JoinError;
 use zeroize::Zeroizing;
 
 /// Maximum number of events per journal read. The next read continues after them.
@@ -57,6 +59,41 @@ pub(crate) enum WorkError {
     /// The state machine rejected the command, and would also reject a retry.
     #[error("the command was rejected: {}", .0.detail)]
     Refused(Refusal),
+}
+
+/// Why a sink's credentials could not be loaded.
+#[derive(Debug, Error)]
+pub(crate) enum CredentialsError {
+    /// The replicated state could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The cluster has no settings yet.
+    #[error("the cluster is not initialized")]
+    NotInitialized,
+    /// The credentials could not be decrypted.
+    #[error(transparent)]
+    Decrypt(#[from] KeyError),
+}
+
+/// Why a read on a blocking thread failed.
+#[derive(Debug, Error)]
+pub(crate) enum BlockingReadError {
+    /// The replicated state could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The read panicked, or the runtime is shutting down.
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
+
+/// Starts a read on a blocking thread, because the store may block on disk I/O.
+pub(crate) fn read_blocking<J: Journal, T: Send + 'static>(
+    journal: &Arc<J>,
+    read: impl FnOnce(&J) -> Result<T, ReadError> + Send + 'static,
+) -> BoxFuture<'static, Result<T, BlockingReadError>> {
+    let journal = Arc::clone(journal);
+    let task = tokio::task::spawn_blocking(move || read(&journal));
+    Box::pin(async move { Ok(task.await??) })
 }
 
 /// Events to be dead-lettered that aren't in the journal, keyed by sequence.
@@ -133,11 +170,11 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Deletes rows up to and including `through`.
     fn trim(&self, org: OrgId, through: u64) -> impl Future<Output = Result<(), WorkError>> + Send;
 
-    /// Decrypts a sink's credentials (JSON), or returns `None` if it has none. The error is for display only.
+    /// Decrypts a sink's credentials (JSON), or returns `None` if it has none.
     fn credentials(
         &self,
         sink: &Sink,
-    ) -> impl Future<Output = Result<Option<Zeroizing<Vec<u8>>>, String>> + Send;
+    ) -> impl Future<Output = Result<Option<Zeroizing<Vec<u8>>>, CredentialsError>> + Send;
 }
 
 /// The journal implementation backed by the replicated state.
@@ -316,17 +353,19 @@ impl Journal for ReplicatedJournal {
         self.propose(Command::TrimJournal(TrimJournal { fence, org_id, through })).await
     }
 
-    async fn credentials(&self, sink: &Sink) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
+    async fn credentials(
+        &self,
+        sink: &Sink,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, CredentialsError> {
         let (sealed, settings) = {
             let view = self.work.handle.local_view();
-            let sealed = query::sink_credentials(&view, &sink.org_id, &sink.sink_id)
-                .map_err(|error| error.to_string())?;
-            (sealed, query::settings(&view).map_err(|error| error.to_string())?)
+            let sealed = query::sink_credentials(&view, &sink.org_id, &sink.sink_id)?;
+            (sealed, query::settings(&view)?)
         };
         let Some(sealed) = sealed else {
             return Ok(None);
         };
-        let settings = settings.ok_or("the cluster is not initialized")?;
+        let settings = settings.ok_or(CredentialsError::NotInitialized)?;
         let binding = Binding {
             seal_domain: settings.seal_domain,
             org: sink.org_id.as_str(),
@@ -334,8 +373,7 @@ impl Journal for ReplicatedJournal {
             record: sink.sink_id.as_str(),
             version: sealed.record_version,
         };
-        let opened = self.work.keyring.open(&binding, &sealed.envelope).await;
-        opened.map(Some).map_err(|error| error.to_string())
+        Ok(Some(self.work.keyring.open(&binding, &sealed.envelope).await?))
     }
 }
 

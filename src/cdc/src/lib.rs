@@ -34,6 +34,7 @@
 pub mod attempt_log;
 mod circuit_breaker;
 mod committer;
+mod compat;
 pub mod content;
 mod dead_letter_sync;
 mod dead_letters;

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::attempt_log::AttemptLog;
 use super::committer::{self, Pending};
 use super::content::{self, Contents};
-use super::journal::Journal;
+use super::journal::{BlockingReadError, Journal, read_blocking};
 use super::metrics::Metrics;
 use super::retry::{Backoff, RetryPolicy};
 use super::sinks::credentials::SinkCredentials;
@@ -147,11 +147,8 @@ impl<J: Journal> Workers<J> {
     }
 
     /// Reads the enabled sinks on a blocking thread.
-    async fn wanted(&self) -> Result<BTreeMap<SinkKey, Sink>, String> {
-        let journal = Arc::clone(&self.environment.journal);
-        let read = tokio::task::spawn_blocking(move || journal.enabled_sinks());
-        let sinks = read.await.map_err(|error| error.to_string())?;
-        let sinks = sinks.map_err(|error| error.to_string())?;
+    async fn wanted(&self) -> Result<BTreeMap<SinkKey, Sink>, BlockingReadError> {
+        let sinks = read_blocking(&self.environment.journal, J::enabled_sinks).await?;
         let keyed =
             sinks.into_iter().map(|sink| ((sink.org_id.clone(), sink.sink_id.clone()), sink));
         Ok(keyed.collect())
@@ -304,7 +301,7 @@ async fn open<J: Journal>(
 ) -> Result<Arc<dyn Destination>, StartError> {
     let (journal, org) = (Arc::clone(&environment.journal), sink.org_id.clone());
     let credentials = journal.credentials(sink).await?;
-    let credentials = credentials.map(|opened| SinkCredentials::decode(&opened)).transpose()?;
+    let credentials = credentials.map(|opened| SinkCredentials::from_json(&opened)).transpose()?;
     let unwrap_value = sink.unwrap_value;
     let opening = OpenContext {
         org: &sink.org_id,
@@ -313,8 +310,7 @@ async fn open<J: Journal>(
         epoch: journal.epoch(),
         node: &environment.settings,
         documents: Arc::new(move |app, key| {
-            let stored = content::document(journal.view().as_ref(), &org, app, key);
-            let stored = stored.map_err(|error| error.to_string())?;
+            let stored = content::document(journal.view().as_ref(), &org, app, key)?;
             Ok(stored.map(|stored| super::unwrap::for_sink(unwrap_value, &stored).into_owned()))
         }),
     };

@@ -7,6 +7,7 @@ use std::fmt;
 
 use peat_gateway_config::Secret;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use thiserror::Error;
 use zeroize::Zeroizing;
 
 use super::Invalid;
@@ -46,6 +47,16 @@ impl Serialize for SecretText {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(&self.0)
     }
+}
+
+/// Stored credentials could not be decoded. It has no source, because the parser's message may quote a secret.
+#[derive(Clone, Copy, Debug, Error)]
+#[error("{}", Self::MESSAGE)]
+pub struct DecodeError;
+
+impl DecodeError {
+    pub(crate) const MESSAGE: &str =
+        "the sink's stored credentials are not in a format that this build can read";
 }
 
 /// A sink's credentials. The allowed fields depend on the sink type.
@@ -97,10 +108,8 @@ impl SinkCredentials {
     ///
     /// # Errors
     /// The bytes aren't valid credentials. The error doesn't include them.
-    pub fn decode(sealed: &[u8]) -> Result<Self, &'static str> {
-        serde_json::from_slice(sealed).map_err(
-            |_| "the sink's stored credentials are not in a format that this build can read",
-        )
+    pub fn from_json(plaintext: &[u8]) -> Result<Self, DecodeError> {
+        serde_json::from_slice(plaintext).map_err(|_| DecodeError)
     }
 
     /// Encodes the credentials as JSON, ready for encryption.

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use peat_gateway_config::Secret;
+use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId};
 use peat_gateway_state::query::JournalledEvent;
 use thiserror::Error;
@@ -71,7 +72,7 @@ pub struct OpenContext<'o> {
 /// Returns a document's current state as a snapshot or tombstone, or `None` if its formation was deleted.
 /// Blocks the calling thread.
 pub type Documents =
-    Arc<dyn Fn(&AppId, &DocumentKey) -> Result<Option<JournalledEvent>, String> + Send + Sync>;
+    Arc<dyn Fn(&AppId, &DocumentKey) -> Result<Option<JournalledEvent>, ReadError> + Send + Sync>;
 
 impl<'o> OpenContext<'o> {
     /// Returns the context for a destination outside delivery, which has no epoch and no documents.

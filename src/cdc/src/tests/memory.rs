@@ -17,7 +17,9 @@ use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-use crate::journal::{Journal, JournalExtent, READ_EVENTS_MAX, Unjournalled, WorkError};
+use crate::journal::{
+    CredentialsError, Journal, JournalExtent, READ_EVENTS_MAX, Unjournalled, WorkError,
+};
 
 pub(crate) fn org() -> OrgId {
     OrgId::from_trusted("acme")
@@ -372,7 +374,10 @@ impl Journal for MemoryJournal {
         Ok(())
     }
 
-    async fn credentials(&self, _sink: &Sink) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
+    async fn credentials(
+        &self,
+        _sink: &Sink,
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, CredentialsError> {
         Ok(self.state.lock().unwrap().credentials.clone().map(Zeroizing::new))
     }
 }

@@ -30,8 +30,9 @@ pub(crate) fn open(
     epoch: Epoch,
     node: &NodeSettings,
 ) -> Result<Arc<dyn Destination>, String> {
-    let (org, credentials) =
-        (memory::org(), credentials.map(SinkCredentials::decode).transpose()?.unwrap_or_default());
+    let credentials = credentials.map(SinkCredentials::from_json).transpose();
+    let credentials = credentials.map_err(|error| error.to_string())?.unwrap_or_default();
+    let org = memory::org();
     let opening = OpenContext { epoch, ..OpenContext::for_trial(&org, &credentials, node) };
     serde_json::from_value::<SinkType>(sink_type)
         .unwrap()

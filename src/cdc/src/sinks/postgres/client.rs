@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures_util::TryFutureExt;
 use peat_gateway_cluster::causes::chain;
+use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::EventKind;
 use serde_json::{Value, json};
@@ -165,7 +166,8 @@ impl Database {
             let contents;
             (contents, outdated) =
                 loading.await.map_err(|error| Failure::down(error.to_string()))?;
-            ask(client.execute(&statements.contents, &[&contents.map_err(Failure::down)?])).await?;
+            let contents = contents.map_err(|error| Failure::down(error.to_string()))?;
+            ask(client.execute(&statements.contents, &[&contents])).await?;
         }
         ask(client.execute(&statements.newest_events, &[&named])).await.map(drop)
     }
@@ -180,7 +182,11 @@ fn names(org: &OrgId, event: &Delivery) -> Value {
 }
 
 /// Pops events from a list and returns their documents' rows, stopping at [`CONTENT_BYTES_MAX`].
-fn load(org: &OrgId, documents: &Documents, events: &mut Vec<Delivery>) -> Result<String, String> {
+fn load(
+    org: &OrgId,
+    documents: &Documents,
+    events: &mut Vec<Delivery>,
+) -> Result<String, ReadError> {
     let (mut rows, mut bytes) = (Vec::new(), 0);
     while bytes < CONTENT_BYTES_MAX
         && let Some(event) = events.pop()
@@ -213,7 +219,7 @@ struct Snapshot {
 impl State {
     /// Uses a snapshot's content directly. For a change, loads the document, at a cost proportional to the
     /// length of its history.
-    fn of(event: &Delivery, documents: &Documents) -> Result<Option<Self>, String> {
+    fn of(event: &Delivery, documents: &Documents) -> Result<Option<Self>, ReadError> {
         if event.kind == EventKind::Snapshot.word()
             && let Ok(body) = serde_json::from_slice::<Snapshot>(&event.body)
         {
