@@ -9,6 +9,8 @@
 use std::time::Duration;
 
 /// Exponential backoff with full jitter: a random delay up to a ceiling that doubles with each failure.
+///
+/// `backon` isn't used, because its jitter adds up to 100% to each delay, which would exceed the maximum.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
     /// Minimum delay.
@@ -23,10 +25,7 @@ impl Backoff {
     /// Returns the delay after the given number of failed attempts (1 after the first).
     pub(crate) fn delay(&self, failures: u32) -> Duration {
         let span = self.ceiling(failures).saturating_sub(self.least);
-        // If no randomness is available, use the maximum delay. It is still valid, but has no jitter.
-        let random = getrandom::u64().unwrap_or(u64::MAX);
-        let share = random as f64 / u64::MAX as f64;
-        self.least + span.mul_f64(share)
+        self.least + span.mul_f64(fastrand::f64())
     }
 
     /// Returns the maximum delay after the given number of failed attempts.

@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use fastrand::Rng;
 use futures_util::future::BoxFuture;
 use peat_gateway_state::ids::Epoch;
 use peat_gateway_state::record::{Cursor, SinkKind};
 
 use super::memory::sink_id;
-use super::{Flaky, MemoryJournal, Random, Rejecting, Run, eventually};
+use super::{Flaky, MemoryJournal, Rejecting, Run, eventually, seeded_rng};
 use crate::journal::Journal;
 use crate::sinks::Destination;
 
@@ -53,8 +54,8 @@ pub(crate) async fn check_contract<T: Target>(name: &str, mut fresh: impl AsyncF
     refused_documents_wait_and_arrive_when_they_are_redriven(&fresh().await).await;
 }
 
-fn random_documents(random: &mut Random, count: u64) -> Vec<String> {
-    (0..count).map(|_| format!("units:{}", random.below(DOCUMENTS))).collect()
+fn random_documents(random: &mut Rng, count: u64) -> Vec<String> {
+    (0..count).map(|_| format!("units:{}", random.u64(..DOCUMENTS))).collect()
 }
 
 /// Returns the events in order of first arrival, and asserts that each redelivery has the same body.
@@ -83,25 +84,25 @@ async fn everything_arrives_in_order_despite_failures_and_crashes<T: Target>(
     target: &T,
 ) {
     const EVENTS: u64 = 400;
-    let mut random = Random::new(name);
+    let mut random = seeded_rng(name);
     let mut journal = MemoryJournal::new();
     journal.state.lock().unwrap().acknowledged = Some(std::collections::BTreeSet::new());
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
     journal.append(&random_documents(&mut random, EVENTS / 2));
     // Three leaders crash and the fourth finishes. Half of the events are appended while they run.
     for leader in 0..4 {
-        journal.state.lock().unwrap().commit_failures = random.below(3) as u32;
+        journal.state.lock().unwrap().commit_failures = random.u32(..3);
         let shared = Arc::new(journal);
         let destination = Arc::new(Flaky {
             inner: target.destination(shared.epoch()),
             journal: Arc::clone(&shared),
-            random: Mutex::new(Random(random.next())),
+            random: Mutex::new(random.fork()),
             per_cent: 10,
         });
         let run = Run::start(&shared, &sink, destination);
         if leader < 3 {
             shared.append(&random_documents(&mut random, EVENTS / 6));
-            let goal = random.below(EVENTS / 3);
+            let goal = random.u64(..EVENTS / 3);
             eventually("the leader makes progress before it crashes", async || {
                 let count = first_arrivals(&target.received().await).len() as u64;
                 if count >= goal { Ok(()) } else { Err(format!("{count} of {goal}")) }

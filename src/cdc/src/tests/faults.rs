@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+use fastrand::Rng;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::{MemoryJournal, Random};
+use super::MemoryJournal;
 use crate::sinks::{Delivery, DeliveryLimits, Destination, Failure, FailureClass, Receipt};
 
 /// Fails some attempts before and some after the real destination receives them, and records in the journal
@@ -15,7 +16,7 @@ use crate::sinks::{Delivery, DeliveryLimits, Destination, Failure, FailureClass,
 pub(crate) struct Flaky {
     pub(crate) inner: Arc<dyn Destination>,
     pub(crate) journal: Arc<MemoryJournal>,
-    pub(crate) random: Mutex<Random>,
+    pub(crate) random: Mutex<Rng>,
     /// Percentage of attempts that fail before delivery. The same percentage fails after delivery.
     pub(crate) per_cent: u64,
 }
@@ -31,7 +32,7 @@ impl Destination for Flaky {
         let (dice, class) = {
             let mut random = self.random.lock().unwrap();
             let classes = [FailureClass::Transient, FailureClass::Rejected, FailureClass::Down];
-            (random.below(100), classes[random.below(3) as usize])
+            (random.u64(..100), classes[random.usize(..classes.len())])
         };
         Box::pin(async move {
             if dice < self.per_cent {

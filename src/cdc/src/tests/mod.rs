@@ -56,28 +56,10 @@ where
     }
 }
 
-/// A small pseudorandom number generator (SplitMix64). The printed seed reproduces a test's choices.
-pub(crate) struct Random(u64);
-
-impl Random {
-    /// Creates a generator and prints its seed. Set `PEAT_TEST_SEED` to reuse an earlier seed.
-    pub(crate) fn new(test: &str) -> Self {
-        let given = std::env::var("PEAT_TEST_SEED").ok().and_then(|text| text.parse().ok());
-        let seed = given.unwrap_or_else(|| getrandom::u64().unwrap());
-        eprintln!("{test}: PEAT_TEST_SEED={seed}");
-        Self(seed)
-    }
-
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    /// Returns a number less than `end`.
-    pub(crate) fn below(&mut self, end: u64) -> u64 {
-        self.next() % end
-    }
+/// Creates a random number generator and prints its seed. Set `PEAT_TEST_SEED` to reuse an earlier seed.
+pub(crate) fn seeded_rng(test: &str) -> fastrand::Rng {
+    let seed = std::env::var("PEAT_TEST_SEED").ok().and_then(|text| text.parse().ok());
+    let seed = seed.unwrap_or_else(|| fastrand::u64(..));
+    eprintln!("{test}: PEAT_TEST_SEED={seed}");
+    fastrand::Rng::with_seed(seed)
 }
