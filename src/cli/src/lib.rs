@@ -243,7 +243,26 @@ pub fn run(command: Command) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory as _;
+
     use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(subcommand)]
+        command: Command,
+    }
+
+    /// Parses a command line, without the program's name.
+    pub(crate) fn parse(line: &str) -> Command {
+        let words = ["peat-gateway"].into_iter().chain(line.split(' '));
+        Line::try_parse_from(words).expect("the command line is valid").command
+    }
+
+    #[test]
+    fn command_definitions_are_consistent() {
+        Line::command().debug_assert();
+    }
 
     #[test]
     fn hexadecimal_digits_may_be_grouped_and_uppercase() {

@@ -51,8 +51,8 @@ pub(super) struct DeadLetterFilter {
     #[arg(long, value_name = "KEY")]
     document: Option<String>,
     /// Only dead letters whose last response from the sink contains this text
-    #[arg(long, value_name = "TEXT")]
-    answer: Option<String>,
+    #[arg(long, alias = "answer", value_name = "TEXT")]
+    response: Option<String>,
     /// Only events that were dead-lettered within this time, such as 2h or 30m
     #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
     within: Option<u64>,
@@ -145,7 +145,7 @@ impl DeadLetterFilter {
         let given = [
             ("app_id", text(&self.formation)),
             ("document_id", text(&self.document)),
-            ("answer", text(&self.answer)),
+            ("answer", text(&self.response)),
             ("from", self.within.map(|ms| now_ms.saturating_sub(ms).into())),
         ];
         given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
@@ -159,12 +159,25 @@ impl DeadLetterSelection {
             which.insert("sequences".into(), self.sequences.clone().into());
         }
         if which.is_empty() != self.all {
-            let text = "select dead letters by sequence number, --document, --formation, --answer, --within, or --all";
+            let text = "select dead letters by sequence number, --document, --formation, --response, --within, or --all";
             return Err(Failure::new(Exit::Usage, text));
         }
         if self.all {
             which.insert("all".into(), true.into());
         }
         Ok(which.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::parse;
+
+    #[test]
+    fn response_filter_also_has_its_old_name() {
+        for flag in ["--response", "--answer"] {
+            let command = parse(&format!("sink dead-letters list s {flag} 422"));
+            assert!(format!("{command:?}").contains(r#"response: Some("422")"#), "{flag}");
+        }
     }
 }
