@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Subcommand};
+use clap::{Arg, Args, Subcommand};
 use ed25519_dalek::{SECRET_KEY_LENGTH, Signer, SigningKey};
 use peat_gateway_api_types::statements::{Purpose, statement};
 use peat_gateway_config::{Environment, Process, Secret, path_argument};
@@ -66,6 +66,7 @@ enum Verb {
         reason: String,
     },
     /// Enroll as a device: send a signed request and print the JSON response, which is secret
+    #[command(arg = bearer_token_file())]
     Request {
         /// Node ID that the device requests in the mesh
         node: String,
@@ -73,8 +74,8 @@ enum Verb {
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         key_file: PathBuf,
         /// File with an enrollment token
-        #[arg(long, value_name = "FILE", value_parser = path_argument())]
-        token_file: Option<PathBuf>,
+        #[arg(long = "token-file", value_name = "FILE", value_parser = path_argument())]
+        enrollment_token_file: Option<PathBuf>,
         /// Requested tier, which is shown to the operator
         #[arg(long, value_enum)]
         tier: Option<Tier>,
@@ -88,6 +89,12 @@ enum Verb {
         #[arg(long, value_name = "FILE", value_parser = path_argument())]
         certificate_file: PathBuf,
     },
+}
+
+/// Replaces the global `--token-file` in `request`, which uses that name for the enrollment token. clap copies a global
+/// option into every subcommand that has no option with its ID, and copies the value between options with the same ID.
+fn bearer_token_file() -> Arg {
+    Arg::new("token_file").long("bearer-token-file").value_parser(path_argument()).hide(true)
 }
 
 const COLUMNS: &[Column] = &[
@@ -138,7 +145,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let path = super::of_formation(org, app, &["enrollments", &public_key, "deny"]);
             Call::new(Method::POST, &path).body(json!({"reason": reason}))
         }
-        Verb::Request { node, key_file, token_file, tier } => {
+        Verb::Request { node, key_file, enrollment_token_file, tier } => {
             let key = device_key(&key_file)?;
             let now = unix_ms();
             let signed = key.sign(statement(Purpose::Enroll, org, app, now, &node).as_bytes());
@@ -151,7 +158,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             if let Some(tier) = tier {
                 body["tier"] = tier.wire().into();
             }
-            if let Some(file) = token_file {
+            if let Some(file) = enrollment_token_file {
                 body["token"] = enrollment_token(&file)?.first().into();
             }
             Call::new(Method::POST, &super::of_formation(org, app, &["enroll"])).body(body)
@@ -265,4 +272,33 @@ fn existing_key(path: &Path) -> Result<Option<SigningKey>, Failure> {
 fn unusable(path: &Path, why: &str) -> Failure {
     let detail = format!("could not use the device key {}: {why}", path.display());
     Failure::new(Exit::Usage, detail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Command;
+    use crate::tests::parse;
+
+    /// Both options had the same ID, so each token was also sent as the other.
+    #[test]
+    fn enrollment_token_and_bearer_token_are_separate() {
+        for (line, bearer, enrollment) in [
+            ("request n --key-file k --token-file e", "None", Some("e")),
+            ("request n --key-file k --token-file e --token t", "None", Some("e")),
+            ("--token-file b request n --key-file k", r#"Some("b")"#, None),
+            ("--token-file b request n --key-file k --token-file e", r#"Some("b")"#, Some("e")),
+        ] {
+            let Command::Enrollment(Arguments {
+                connection,
+                verb: Verb::Request { enrollment_token_file, .. },
+                ..
+            }) = parse(&format!("enrollment {line}"))
+            else {
+                panic!("{line} is another command");
+            };
+            assert_eq!(enrollment_token_file, enrollment.map(PathBuf::from), "{line}");
+            assert!(format!("{connection:?}").contains(&format!("token_file: {bearer}")), "{line}");
+        }
+    }
 }
