@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use peat_gateway_cluster::backup::{self, RecoverOptions, Survey};
+use peat_gateway_cluster::backup::{self, Backup, RecoverOptions, Survey};
 use peat_gateway_config::path_argument;
 use serde_json::{Value, json};
 
@@ -97,10 +97,11 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
             ),
         ));
     };
+    let restore_options = from_snapshot.is_some().then(Backup::default);
     let options = RecoverOptions { keep_unconfirmed, from_snapshot, accepted };
     let mut meter = Meter::new("recovering");
     let made = backup::recover(&data_dir, &options, &operator(), &mut |p| meter.show(p))?;
-    Ok(output::write(&shown(format, &made, &data_dir))?)
+    Ok(output::write(&shown(format, &made, &data_dir, restore_options))?)
 }
 
 fn surveyed(format: Format, survey: &Survey) -> String {

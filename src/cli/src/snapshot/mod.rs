@@ -88,7 +88,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let mut meter = Meter::new("restoring");
             let made =
                 backup::restore(&file, &data_dir, fate, &operator(), &mut |p| meter.show(p))?;
-            Ok(output::write(&shown(format, &made, &data_dir))?)
+            Ok(output::write(&shown(format, &made, &data_dir, Some(fate)))?)
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use peat_gateway_cluster::backup::{Inspection, Made, NewCluster};
+use peat_gateway_cluster::backup::{Backup, Inspection, Made, NewCluster};
 use serde_json::{Value, json};
 
 use crate::output::{self, Column, Format};
@@ -96,21 +96,31 @@ fn inspection_json(inspection: &Inspection) -> Value {
     })
 }
 
-/// Describes the new data directory, and the operator's next steps.
-pub(crate) fn shown(format: Format, made: &Made, data_dir: &Path) -> String {
+/// Describes the new data directory, and the operator's next steps. `backup` has the options that a snapshot was
+/// restored with, and is `None` if the state came from a node's disk.
+pub(crate) fn shown(
+    format: Format,
+    made: &Made,
+    data_dir: &Path,
+    backup: Option<Backup>,
+) -> String {
     let Made::New(new) = made else {
         let text = "an earlier attempt was interrupted in its final step and has now been completed; nothing \
                     else was changed";
         return match format {
             Format::Json => output::json(&json!({ "completed": true })),
-            Format::Table => format!("{text}\n{}", next_steps(data_dir)),
+            // The earlier attempt's options apply, and they are unknown.
+            Format::Table => format!(
+                "{text}\n{}`cluster status` shows whether delivery and mesh observation are paused.\n",
+                next_steps(data_dir, None)
+            ),
         };
     };
     let record = new_json(new);
     match format {
         Format::Json => output::json(&record),
         Format::Table => {
-            format!("{}\n{}", output::record(format, MADE, &record), next_steps(data_dir))
+            format!("{}\n{}", output::record(format, MADE, &record), next_steps(data_dir, backup))
         }
     }
 }
@@ -128,13 +138,43 @@ fn new_json(new: &NewCluster) -> Value {
     })
 }
 
-fn next_steps(data_dir: &Path) -> String {
-    format!(
+fn next_steps(data_dir: &Path, backup: Option<Backup>) -> String {
+    let start = format!(
         "Start a node on {} with the old cluster's key (PEAT_KEK). It is a new single-node \
          cluster:\nnodes of the old cluster can't join it, and it rejects their requests. Other nodes join \
-         with empty\ndata directories. If it was restored from a snapshot, delivery and mesh observation are paused \
-         until\n`cluster release`, and `cluster status` lists what to check first. The snapshot's enrollment and API \
-         tokens are revoked.\n",
+         with empty\ndata directories.\n",
         data_dir.display()
-    )
+    );
+    let Some(backup) = backup else { return start };
+    let delivery = match backup.is_released {
+        true => "Delivery and mesh observation start as soon as the node does.",
+        false => {
+            "Delivery and mesh observation are paused until `cluster release`, and `cluster status` lists what \
+             to check first."
+        }
+    };
+    let tokens = match backup.keeps_tokens {
+        true => "remain valid, even if they were used up or revoked later",
+        false => "are revoked",
+    };
+    format!("{start}{delivery}\nThe snapshot's enrollment and API tokens {tokens}.\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The text used to describe the default options, whichever were specified.
+    #[test]
+    fn next_steps_depend_on_the_restore_options() {
+        for (keeps_tokens, is_released) in
+            [(false, false), (false, true), (true, false), (true, true)]
+        {
+            let text = next_steps(Path::new("data"), Some(Backup { keeps_tokens, is_released }));
+            assert_eq!(text.contains("tokens are revoked"), !keeps_tokens, "{text}");
+            assert_eq!(text.contains("cluster release"), !is_released, "{text}");
+        }
+        let from_disk = next_steps(Path::new("data"), None);
+        assert!(!from_disk.contains("tokens") && !from_disk.contains("paused"), "{from_disk}");
+    }
 }
