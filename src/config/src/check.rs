@@ -215,9 +215,9 @@ pub(super) fn backup(given: &mut RawConfig, backup: &Backup, gateway: Option<&Ga
         given.problem("backup.keep: must be at least 1".into());
     }
     // Compare absolute paths, because `data/backups` is also inside `./data`.
-    let whole = |path: &Path| absolute(path).unwrap_or_else(|_| path.to_owned());
+    let resolve = |path: &Path| absolute(path).unwrap_or_else(|_| path.to_owned());
     if let (Some(dir), Some(gateway)) = (&backup.dir, gateway)
-        && whole(dir).starts_with(whole(&gateway.data_dir))
+        && resolve(dir).starts_with(resolve(&gateway.data_dir))
     {
         given.problem(format!(
             "backup.dir: {} is inside the data directory and would be lost with it; choose a path outside it",

@@ -23,7 +23,7 @@ impl Cluster {
 
 /// `is_new` means that the data directory is empty. The list of initial members applies only in that case.
 pub(super) fn cluster(given: &mut RawConfig, cluster: &Cluster, is_new: bool) {
-    founding(given, cluster);
+    bootstrap(given, cluster);
     peers(given, cluster, is_new);
     if let Some(token) = &cluster.token
         && let Err(problem) = check_cluster_token(token)
@@ -49,15 +49,15 @@ pub(super) fn cluster(given: &mut RawConfig, cluster: &Cluster, is_new: bool) {
     timing(given, cluster);
 }
 
-fn founding(given: &mut RawConfig, cluster: &Cluster) {
+fn bootstrap(given: &mut RawConfig, cluster: &Cluster) {
     if !["auto", "wait"].contains(&cluster.bootstrap.as_str()) {
         given.problem(format!(
             "cluster.bootstrap: {:?} is neither auto nor wait",
             cluster.bootstrap
         ));
     }
-    let ways = [&cluster.initial_peers, &cluster.join, &cluster.discover];
-    if ways.iter().filter(|way| !way.is_empty()).count() > 1 {
+    let methods = [&cluster.initial_peers, &cluster.join, &cluster.discover];
+    if methods.iter().filter(|method| !method.is_empty()).count() > 1 {
         given.problem(
             "cluster: PEAT_INITIAL_PEERS, PEAT_JOIN and PEAT_DISCOVER are mutually exclusive; set only \
              one"
@@ -132,8 +132,9 @@ fn peers(given: &mut RawConfig, cluster: &Cluster, is_new: bool) {
         }
     }
     if is_new && !cluster.initial_peers.is_empty() && !cluster.initial_peers.contains(&own) {
-        let alike = cluster.initial_peers.iter().find(|peer| peer.eq_ignore_ascii_case(&own));
-        let hint = alike.map(|peer| format!("; it is listed as {peer}: use the same case in both"));
+        let similar = cluster.initial_peers.iter().find(|peer| peer.eq_ignore_ascii_case(&own));
+        let hint =
+            similar.map(|peer| format!("; it is listed as {peer}: use the same case in both"));
         given.problem(format!(
             "cluster.initial_peers: this node's own address {own} is missing{}",
             hint.unwrap_or_default()

@@ -92,8 +92,8 @@ mod tests {
     #[test]
     fn unknown_level_is_rejected_with_the_valid_levels() {
         for text in ["loud", "info,peat_gateway=loud", "info debug", "peat:debug"] {
-            let refused = read(text).unwrap_err();
-            assert!(refused.contains("error, warn, info, debug, trace and off"), "{refused}");
+            let error = read(text).unwrap_err();
+            assert!(error.contains("error, warn, info, debug, trace and off"), "{error}");
         }
     }
 }

@@ -79,16 +79,16 @@ impl<'a> RawConfig<'a> {
             }
         };
         // Quotes around a secret are rejected rather than stripped, because they might be part of it.
-        let meant = if T::KIND == Kind::Secret { text.as_str() } else { unquoted(trim(&text)) };
-        match T::parse(meant) {
+        let cleaned = if T::KIND == Kind::Secret { text.as_str() } else { unquoted(trim(&text)) };
+        match T::parse(cleaned) {
             Ok(value) => Some(value),
             Err(reason) => {
-                let shown = if T::KIND == Kind::Secret {
+                let displayed = if T::KIND == Kind::Secret {
                     "the secret".to_owned()
                 } else {
                     format!("{:?}", text.as_str())
                 };
-                let problem = format!("{key} ({origin}): {shown} is {reason}");
+                let problem = format!("{key} ({origin}): {displayed} is {reason}");
                 self.problem(problem);
                 None
             }

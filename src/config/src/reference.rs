@@ -45,8 +45,8 @@ fn row(setting: &Setting) -> String {
         "" => "–".to_owned(),
         default => format!("`{default}`"),
     };
-    let meaning = text(setting.doc);
-    format!("| `{field}` | `{}` | `{flag}` | {default} | {meaning} |\n", setting.environment)
+    let description = text(setting.doc);
+    format!("| `{field}` | `{}` | `{flag}` | {default} | {description} |\n", setting.environment)
 }
 
 /// Collapses a doc comment into one line.

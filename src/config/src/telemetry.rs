@@ -76,19 +76,19 @@ static STALLED: AtomicBool = AtomicBool::new(false);
 struct Lossy<W>(W);
 
 impl<W: Write + AsFd> Lossy<W> {
-    fn is_taken(&self) -> bool {
+    fn is_writable(&self) -> bool {
         let tv_nsec = if STALLED.load(Ordering::Relaxed) { 0 } else { STALL_NS };
         let mut output = [PollFd::new(&self.0, PollFlags::OUT)];
-        let taken = poll(&mut output, Some(&Timespec { tv_sec: 0, tv_nsec })) != Ok(0);
-        STALLED.store(!taken, Ordering::Relaxed);
-        taken
+        let is_writable = poll(&mut output, Some(&Timespec { tv_sec: 0, tv_nsec })) != Ok(0);
+        STALLED.store(!is_writable, Ordering::Relaxed);
+        is_writable
     }
 }
 
 impl<W: Write + AsFd> Write for Lossy<W> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         for part in line.chunks(PART_BYTES) {
-            if !self.is_taken() || self.0.write_all(part).is_err() {
+            if !self.is_writable() || self.0.write_all(part).is_err() {
                 break;
             }
         }

@@ -80,7 +80,7 @@ fn default_is_a_single_node_cluster_on_loopback() {
 
 #[test]
 fn flags_override_variables_and_variables_override_the_file() {
-    let planted = FakeEnvironment::default()
+    let environment = FakeEnvironment::default()
         .file(
             "/etc/peat.toml",
             "[gateway]\nbind = \"127.0.0.1:1\"\ndata_dir = \"/file\"\n[log]\nfilter = \"warn\"",
@@ -88,7 +88,7 @@ fn flags_override_variables_and_variables_override_the_file() {
         .variable("PEAT_CONFIG", "/etc/peat.toml")
         .variable("PEAT_GATEWAY_BIND", "127.0.0.1:2")
         .variable("PEAT_LOG", "debug");
-    let config = planted.load_with(&flags(&[("gateway.bind", "127.0.0.1:3")])).unwrap();
+    let config = environment.load_with(&flags(&[("gateway.bind", "127.0.0.1:3")])).unwrap();
     assert_eq!(config.gateway.bind.port(), 3);
     assert_eq!(config.log.filter, "debug");
     assert_eq!(config.gateway.data_dir, Path::new("/file"));
@@ -96,12 +96,12 @@ fn flags_override_variables_and_variables_override_the_file() {
 
 #[test]
 fn config_flag_overrides_the_config_variable() {
-    let planted = FakeEnvironment::default()
+    let environment = FakeEnvironment::default()
         .file("/a", "[log]\nfilter = \"warn\"")
         .file("/b", "[log]\nfilter = \"error\"")
         .variable("PEAT_CONFIG", "/a");
     let flags = Flags { config: Some("/b".into()), ..Flags::default() };
-    assert_eq!(planted.load_with(&flags).unwrap().log.filter, "error");
+    assert_eq!(environment.load_with(&flags).unwrap().log.filter, "error");
 }
 
 #[test]
@@ -109,12 +109,12 @@ fn the_file_has_typed_values() {
     let text = "[gateway]\ninsecure_open = true\n[cluster]\nheartbeat_ms = 50\ninitial_peers = \
                 [\"127.0.0.1:7001\", \"127.0.0.1:7002\"]\npeer_bind = \"127.0.0.1:7001\"\n\
                 token_file = \"/token\"\n[keys]\nkek_file = \"/kek\"";
-    let planted = FakeEnvironment::default()
+    let environment = FakeEnvironment::default()
         .file("/f", text)
         .file("/token", &format!("{TOKEN}\n"))
         .file("/kek", &format!("{}\n", "0a".repeat(32)))
         .variable("PEAT_CONFIG", "/f");
-    let config = planted.load().unwrap();
+    let config = environment.load().unwrap();
     assert!(config.gateway.insecure_open);
     assert_eq!(config.cluster.heartbeat_ms, 50);
     assert_eq!(config.cluster.initial_peers.len(), 2);
@@ -229,17 +229,17 @@ fn trusted_proxies_are_addresses_and_networks_and_nothing_else() {
 
 #[test]
 fn secrets_are_read_from_files_and_never_shown() {
-    let planted = FakeEnvironment::default()
+    let environment = FakeEnvironment::default()
         .file("/run/token", "canary-canary-canary\n")
         .variable("PEAT_ADMIN_TOKEN_FILE", "/run/token")
         .variable("PEAT_KEK", &"ca".repeat(32));
-    let config = planted.load().unwrap();
+    let config = environment.load().unwrap();
     assert_eq!(config.gateway.admin_token.as_ref().unwrap().expose(), "canary-canary-canary");
-    let shown = format!("{config:?}");
-    assert!(!shown.contains("canary") && !shown.contains("caca"), "{shown}");
-    assert!(!shown.contains("202, 202"), "{shown}");
+    let debug = format!("{config:?}");
+    assert!(!debug.contains("canary") && !debug.contains("caca"), "{debug}");
+    assert!(!debug.contains("202, 202"), "{debug}");
 
-    let both = planted.variable("PEAT_ADMIN_TOKEN", TOKEN).problems();
+    let both = environment.variable("PEAT_ADMIN_TOKEN", TOKEN).problems();
     assert!(both.contains("both set"), "{both}");
     let missing = FakeEnvironment::default().variable("PEAT_KEK_FILE", "/nowhere").problems();
     assert!(missing.contains("/nowhere"), "{missing}");
@@ -256,24 +256,27 @@ fn member() -> FakeEnvironment {
 #[test]
 fn cluster_member_requires_complete_and_consistent_settings() {
     assert!(member().load().is_ok());
-    let refused = |planted: FakeEnvironment, expected: &str| {
-        let problems = planted.problems();
+    let assert_rejected = |environment: FakeEnvironment, expected: &str| {
+        let problems = environment.problems();
         assert!(problems.contains(expected), "{expected} in {problems}");
     };
     let without = |name: &str| {
-        let mut planted = member();
-        planted.variables.remove(name);
-        planted
+        let mut environment = member();
+        environment.variables.remove(name);
+        environment
     };
-    refused(without("PEAT_KEK"), "PEAT_KEK");
-    refused(without("PEAT_CLUSTER_TOKEN"), "PEAT_CLUSTER_TOKEN");
-    refused(without("PEAT_PEER_BIND"), "PEAT_PEER_BIND");
-    refused(member().variable("PEAT_PEER_BIND", "10.0.0.1:7001"), "PEAT_PEER_CA");
-    refused(member().variable("PEAT_PEER_BIND", "0.0.0.0:7001"), "PEAT_PEER_ADDRESS");
-    refused(member().variable("PEAT_PEER_ADDRESS", "a:1"), "own address a:1 is missing");
-    refused(member().variable("PEAT_INITIAL_PEERS", "127.0.0.1:7001,x"), "not host:port");
-    refused(member().variable("PEAT_PEER_CA", "/ca"), "must be used together");
-    refused(member().variable("PEAT_ELECTION_TIMEOUT_MS_MIN", "120"), "twice the heartbeat");
+    assert_rejected(without("PEAT_KEK"), "PEAT_KEK");
+    assert_rejected(without("PEAT_CLUSTER_TOKEN"), "PEAT_CLUSTER_TOKEN");
+    assert_rejected(without("PEAT_PEER_BIND"), "PEAT_PEER_BIND");
+    assert_rejected(member().variable("PEAT_PEER_BIND", "10.0.0.1:7001"), "PEAT_PEER_CA");
+    assert_rejected(member().variable("PEAT_PEER_BIND", "0.0.0.0:7001"), "PEAT_PEER_ADDRESS");
+    assert_rejected(member().variable("PEAT_PEER_ADDRESS", "a:1"), "own address a:1 is missing");
+    assert_rejected(member().variable("PEAT_INITIAL_PEERS", "127.0.0.1:7001,x"), "not host:port");
+    assert_rejected(member().variable("PEAT_PEER_CA", "/ca"), "must be used together");
+    assert_rejected(
+        member().variable("PEAT_ELECTION_TIMEOUT_MS_MIN", "120"),
+        "twice the heartbeat",
+    );
 }
 
 #[test]
@@ -297,7 +300,7 @@ fn with_vault() -> FakeEnvironment {
 
 #[test]
 fn provider_of_a_missing_feature_is_rejected_with_the_feature_name() {
-    for (planted, feature, there) in [
+    for (environment, feature, there) in [
         (with_vault(), "vault", cfg!(feature = "vault")),
         (
             FakeEnvironment::default().variable("PEAT_KMS_KEY_ARN", ARN),
@@ -305,7 +308,7 @@ fn provider_of_a_missing_feature_is_rejected_with_the_feature_name() {
             cfg!(feature = "aws-kms"),
         ),
     ] {
-        match planted.load() {
+        match environment.load() {
             Ok(config) => assert!(there && config.keys.provider() == feature),
             Err(problems) => {
                 assert!(!there, "{problems}");
@@ -318,31 +321,34 @@ fn provider_of_a_missing_feature_is_rejected_with_the_feature_name() {
 #[test]
 #[cfg(feature = "full")]
 fn key_provider_settings_must_be_consistent() {
-    let refused = |planted: FakeEnvironment, expected: &str| {
-        let problems = planted.problems();
+    let assert_rejected = |environment: FakeEnvironment, expected: &str| {
+        let problems = environment.problems();
         assert!(problems.contains(expected), "{expected} in {problems}");
         assert!(!problems.contains("canary"), "{problems}");
     };
     let vault = |name: &str, value: &str| with_vault().variable(name, value);
-    refused(
+    assert_rejected(
         FakeEnvironment::default().variable("PEAT_KEY_PROVIDER", "vault"),
         "set PEAT_VAULT_ADDR",
     );
-    refused(
+    assert_rejected(
         FakeEnvironment::default().variable("PEAT_KEY_PROVIDER", "aws-kms"),
         "set PEAT_KMS_KEY_ARN",
     );
-    refused(
+    assert_rejected(
         FakeEnvironment::default().variable("PEAT_VAULT_ADDR", "https://vault.example"),
         "set PEAT_VAULT_TOKEN",
     );
-    refused(vault("PEAT_VAULT_ADDR", "http://vault.example"), "must begin with https://");
-    refused(vault("PEAT_VAULT_ADDR", "http://localhost.example"), "must begin with https://");
-    refused(vault("PEAT_VAULT_ROLE", "gateway"), "choose one");
-    refused(vault("PEAT_VAULT_SECRET_ID", "canary"), "the role ID");
-    refused(vault("PEAT_VAULT_TRANSIT_KEY", "../sys/seal"), "keys.vault_transit_key");
+    assert_rejected(vault("PEAT_VAULT_ADDR", "http://vault.example"), "must begin with https://");
+    assert_rejected(
+        vault("PEAT_VAULT_ADDR", "http://localhost.example"),
+        "must begin with https://",
+    );
+    assert_rejected(vault("PEAT_VAULT_ROLE", "gateway"), "choose one");
+    assert_rejected(vault("PEAT_VAULT_SECRET_ID", "canary"), "the role ID");
+    assert_rejected(vault("PEAT_VAULT_TRANSIT_KEY", "../sys/seal"), "keys.vault_transit_key");
     let alias = "arn:aws:kms:eu-central-1:111122223333:alias/peat";
-    refused(FakeEnvironment::default().variable("PEAT_KMS_KEY_ARN", alias), "an alias");
+    assert_rejected(FakeEnvironment::default().variable("PEAT_KMS_KEY_ARN", alias), "an alias");
     assert!(vault("PEAT_VAULT_ADDR", "http://127.0.0.1:8200").load().is_ok());
     // During a migration both providers are configured, and `PEAT_KEY_PROVIDER` selects the target.
     let moving = vault("PEAT_KMS_KEY_ARN", ARN).variable("PEAT_KEY_PROVIDER", "vault");
@@ -361,8 +367,8 @@ fn every_setting_has_unique_names_and_a_valid_default() {
     }
     // Each default, given as a variable, is accepted.
     for setting in settings().filter(|setting| !setting.default.is_empty()) {
-        let planted = FakeEnvironment::default().variable(setting.environment, setting.default);
-        assert!(planted.load().is_ok(), "{}", setting.key);
+        let environment = FakeEnvironment::default().variable(setting.environment, setting.default);
+        assert!(environment.load().is_ok(), "{}", setting.key);
     }
 }
 
@@ -395,8 +401,9 @@ fn disk_limits_are_validated_together() {
         .variable("PEAT_DISK_STALL_RESTART_S", "5");
     assert!(late.problems().contains("disk_stall_restart_s"));
     let off = ["PEAT_DISK_STALL_RESTART_S", "PEAT_DISK_FREE_MIB_MIN", "PEAT_LOG_MIB_MAX"];
-    let off =
-        off.iter().fold(FakeEnvironment::default(), |planted, name| planted.variable(name, "0"));
+    let off = off
+        .iter()
+        .fold(FakeEnvironment::default(), |environment, name| environment.variable(name, "0"));
     assert!(off.load().is_ok(), "0 disables each of them");
 }
 

@@ -56,11 +56,11 @@ pub enum Polled<T> {
 
 impl<T> Polled<T> {
     /// Maps the value of `Done`, and keeps the other variants.
-    pub fn map<U>(self, turn: impl FnOnce(T) -> U) -> Polled<U> {
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Polled<U> {
         match self {
             Self::Pending => Polled::Pending,
             Self::SlowDown => Polled::SlowDown,
-            Self::Done(value) => Polled::Done(turn(value)),
+            Self::Done(value) => Polled::Done(convert(value)),
         }
     }
 }

@@ -7,7 +7,7 @@ use reqwest::{Client, RequestBuilder, StatusCode, Url};
 use crate::Error;
 
 /// Timeout for a complete response, after which the server is treated as unavailable.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Checks whether a URL may be requested, and returns the reason if not.
 pub type Guard = fn(&Url) -> Result<(), String>;
@@ -50,7 +50,7 @@ impl Fetcher {
             Error::Misconfigured(format!("a provider URL is invalid: {}", cause(&error)))
         })?;
         (self.guard)(request.url()).map_err(Error::Misconfigured)?;
-        let timeout = *request.timeout_mut().get_or_insert(ANSWER_TIMEOUT);
+        let timeout = *request.timeout_mut().get_or_insert(RESPONSE_TIMEOUT);
         let url = request.url().clone();
         let failed = |error: reqwest::Error| {
             Error::Unavailable(match error.is_timeout() {

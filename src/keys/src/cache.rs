@@ -57,12 +57,12 @@ impl DataKeys {
             oldest.and_then(|oldest| entries.remove(&oldest));
         }
         entries.insert(id, (data_key, Instant::now()));
-        self.show(&entries);
+        self.update_gauge(&entries);
     }
 
     /// Returns a cached data key as a fallback, if the type of provider failure allows it.
-    pub(super) fn during(&self, trouble: &ProviderError, id: &Id) -> Option<DataKey> {
-        match trouble {
+    pub(super) fn fallback(&self, error: &ProviderError, id: &Id) -> Option<DataKey> {
+        match error {
             ProviderError::Unavailable(_) => self.get(id, DATA_KEY_OUTAGE_AGE_MAX),
             // Cached data keys must not keep a revoked key usable.
             ProviderError::Denied(_) => None,
@@ -77,17 +77,17 @@ impl DataKeys {
     fn forget(&self, id: &Id) {
         let mut entries = self.lock();
         entries.remove(id);
-        self.show(&entries);
+        self.update_gauge(&entries);
     }
 
     /// Evicts the data keys that are too old to use even during an outage.
     pub(super) fn forget_old(&self) {
         let mut entries = self.lock();
         entries.retain(|_, (_, since)| since.elapsed() <= DATA_KEY_OUTAGE_AGE_MAX);
-        self.show(&entries);
+        self.update_gauge(&entries);
     }
 
-    fn show(&self, entries: &HashMap<Id, (DataKey, Instant)>) {
+    fn update_gauge(&self, entries: &HashMap<Id, (DataKey, Instant)>) {
         self.count.set(i64::try_from(entries.len()).unwrap_or(i64::MAX));
     }
 
@@ -124,9 +124,9 @@ mod tests {
     fn cached_keys_are_used_during_an_outage_but_not_when_access_is_denied() {
         let data_keys = DataKeys::new(IntGauge::new("count", "of keys").unwrap());
         data_keys.keep(id(1), Zeroizing::new([1; KEY_BYTES]));
-        assert!(data_keys.during(&ProviderError::Denied("disabled".into()), &id(1)).is_none());
-        assert!(data_keys.during(&ProviderError::Unavailable("down".into()), &id(1)).is_some());
-        assert!(data_keys.during(&ProviderError::Refused("damaged".into()), &id(1)).is_none());
+        assert!(data_keys.fallback(&ProviderError::Denied("disabled".into()), &id(1)).is_none());
+        assert!(data_keys.fallback(&ProviderError::Unavailable("down".into()), &id(1)).is_some());
+        assert!(data_keys.fallback(&ProviderError::Refused("damaged".into()), &id(1)).is_none());
         assert!(data_keys.get(&id(1), DATA_KEY_AGE_MAX).is_none(), "a rejected key is evicted");
     }
 

@@ -20,15 +20,16 @@ impl Keyring {
         mesh_id: &str,
     ) -> Result<Genesis, KeyError> {
         let encoded = self.open(binding, envelope).await?;
-        let refused = |reason| KeyError::Refused {
+        let decrypt_error = |reason| KeyError::Refused {
             kind: binding.kind.name(),
             record: binding.record.to_owned(),
             reason,
         };
-        let genesis = Genesis::decode(&encoded).map_err(|error| refused(error.to_string()))?;
+        let genesis =
+            Genesis::decode(&encoded).map_err(|error| decrypt_error(error.to_string()))?;
         let found = genesis.mesh_id();
         if found != mesh_id {
-            return Err(refused(format!(
+            return Err(decrypt_error(format!(
                 "it belongs to mesh {found}, but the formation's mesh is {mesh_id}: the stored data was modified \
                  externally, for example by rolling back a row; restore a snapshot"
             )));

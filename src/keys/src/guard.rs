@@ -21,7 +21,7 @@ use super::provider_error::ProviderError;
 /// Timeout for one provider request, including any login. After it, the provider is considered unreachable.
 pub(super) const PROVIDER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Cooldown after a provider failure, before one trial request is allowed.
-pub(super) const PROVIDER_PAUSE: Duration = Duration::from_secs(2);
+pub(super) const PROVIDER_COOLDOWN: Duration = Duration::from_secs(2);
 /// The name of the login operation, which doesn't use the key.
 pub(super) const LOG_IN: &str = "log in";
 /// Upper bounds of the duration histogram's buckets, in seconds.
@@ -93,7 +93,7 @@ impl Metrics {
 /// The state of a provider's current outage.
 struct Outage {
     since: Instant,
-    trouble: ProviderError,
+    error: ProviderError,
     /// The earliest time for the next request.
     next: Instant,
 }
@@ -115,9 +115,9 @@ impl Guard {
     /// Returns the provider's current failure, if any.
     pub(super) fn problem(&self) -> Option<String> {
         let failing = self.lock();
-        let Outage { since, trouble, .. } = failing.as_ref()?;
+        let Outage { since, error, .. } = failing.as_ref()?;
         let seconds = since.elapsed().as_secs();
-        Some(match trouble {
+        Some(match error {
             ProviderError::Denied(reason) => format!(
                 "access to {} has been denied for {seconds} s: {reason}; secrets encrypted with it can no longer be read",
                 self.key
@@ -130,23 +130,23 @@ impl Guard {
 
     /// Sends a request to the provider with a timeout of [`PROVIDER_TIMEOUT`]. Fails immediately during the
     /// cooldown after a failure.
-    pub(super) async fn ask<T>(
+    pub(super) async fn call<T>(
         &self,
         operation: &'static str,
         request: impl Future<Output = Result<T, ProviderError>>,
     ) -> Result<T, ProviderError> {
-        if let Some(trouble) = self.left_alone() {
-            return Err(trouble);
+        if let Some(error) = self.fail_fast_error() {
+            return Err(error);
         }
         let began = Instant::now();
-        let answer = match tokio::time::timeout(PROVIDER_TIMEOUT, request).await {
-            Ok(answer) => answer,
+        let response = match tokio::time::timeout(PROVIDER_TIMEOUT, request).await {
+            Ok(response) => response,
             Err(_) => Err(ProviderError::Unavailable(format!(
                 "no response within {} s",
                 PROVIDER_TIMEOUT.as_secs()
             ))),
         };
-        let result = match &answer {
+        let result = match &response {
             Ok(_) => "done",
             Err(ProviderError::Refused(_)) => "refused",
             Err(ProviderError::Unavailable(_)) => "unavailable",
@@ -157,25 +157,25 @@ impl Guard {
             .durations
             .with_label_values(&[&self.key])
             .observe(began.elapsed().as_secs_f64());
-        match &answer {
-            Err(trouble @ (ProviderError::Unavailable(_) | ProviderError::Denied(_))) => {
-                self.failed(trouble)
+        match &response {
+            Err(error @ (ProviderError::Unavailable(_) | ProviderError::Denied(_))) => {
+                self.failed(error)
             }
             // A successful login doesn't prove that access to the key was restored.
             Ok(_) if operation == LOG_IN && self.is_denied() => {}
-            _ => self.answered(),
+            _ => self.succeeded(),
         }
-        answer
+        response
     }
 
     /// Returns the error to fail fast with while the breaker is open, or `None` if the request may proceed.
-    fn left_alone(&self) -> Option<ProviderError> {
+    fn fail_fast_error(&self) -> Option<ProviderError> {
         let mut failing = self.lock();
         let failing = failing.as_mut()?;
         let now = Instant::now();
         if now < failing.next {
             let later = |reason: &String| format!("{reason}; retrying shortly");
-            return Some(match &failing.trouble {
+            return Some(match &failing.error {
                 ProviderError::Denied(reason) => ProviderError::Denied(later(reason)),
                 ProviderError::Unavailable(reason) | ProviderError::Refused(reason) => {
                     ProviderError::Unavailable(later(reason))
@@ -183,22 +183,22 @@ impl Guard {
             });
         }
         // Other requests fail fast until this attempt completes or times out.
-        failing.next = now + PROVIDER_TIMEOUT + PROVIDER_PAUSE;
+        failing.next = now + PROVIDER_TIMEOUT + PROVIDER_COOLDOWN;
         None
     }
 
     fn is_denied(&self) -> bool {
         self.lock()
             .as_ref()
-            .is_some_and(|failing| matches!(failing.trouble, ProviderError::Denied(_)))
+            .is_some_and(|failing| matches!(failing.error, ProviderError::Denied(_)))
     }
 
-    fn failed(&self, trouble: &ProviderError) {
+    fn failed(&self, error: &ProviderError) {
         let mut failing = self.lock();
         let now = Instant::now();
         let was_denied =
-            failing.as_ref().map(|failing| matches!(failing.trouble, ProviderError::Denied(_)));
-        match trouble {
+            failing.as_ref().map(|failing| matches!(failing.error, ProviderError::Denied(_)));
+        match error {
             ProviderError::Denied(reason) if was_denied != Some(true) => {
                 warn!(key = self.key, reason, "the key provider denied access to the key");
             }
@@ -211,10 +211,10 @@ impl Guard {
             self.metrics.available.with_label_values(&[&self.key]).set(0);
         }
         let since = failing.as_ref().map_or(now, |failing| failing.since);
-        *failing = Some(Outage { since, trouble: trouble.clone(), next: now + PROVIDER_PAUSE });
+        *failing = Some(Outage { since, error: error.clone(), next: now + PROVIDER_COOLDOWN });
     }
 
-    fn answered(&self) {
+    fn succeeded(&self) {
         if self.lock().take().is_some() {
             info!(key = self.key, "the key provider has recovered");
             self.metrics.available.with_label_values(&[&self.key]).set(1);
@@ -232,8 +232,8 @@ mod tests {
 
     use super::*;
 
-    fn unavailable<T>(answer: Result<T, ProviderError>) -> String {
-        match answer {
+    fn unavailable<T>(response: Result<T, ProviderError>) -> String {
+        match response {
             Err(ProviderError::Unavailable(reason)) => reason,
             _ => panic!("the provider should have been unavailable"),
         }
@@ -242,10 +242,10 @@ mod tests {
     #[tokio::test]
     async fn hanging_provider_times_out_one_request_and_the_others_fail_fast() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
-        let reason = unavailable(guard.ask("unwrap", pending::<Result<(), _>>()).await);
+        let reason = unavailable(guard.call("unwrap", pending::<Result<(), _>>()).await);
         assert!(reason.contains("no response within 3 s"), "{reason}");
-        let asked = async { panic!("the provider was called during the cooldown") };
-        let reason = unavailable::<()>(guard.ask("unwrap", asked).await);
+        let request = async { panic!("the provider was called during the cooldown") };
+        let reason = unavailable::<()>(guard.call("unwrap", request).await);
         assert!(reason.contains("retrying shortly"), "{reason}");
         assert!(guard.problem().unwrap().contains("vault:k has been failing for"));
     }
@@ -254,12 +254,12 @@ mod tests {
     async fn one_trial_request_runs_after_the_cooldown_and_success_closes_the_breaker() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
         let down = || ready(Err::<(), _>(ProviderError::Unavailable("connection refused".into())));
-        unavailable(guard.ask("wrap", down()).await);
+        unavailable(guard.call("wrap", down()).await);
         guard.lock().as_mut().unwrap().next = Instant::now();
-        assert!(guard.left_alone().is_none(), "the first request after the cooldown proceeds");
-        assert!(guard.left_alone().is_some(), "the others fail fast");
+        assert!(guard.fail_fast_error().is_none(), "the first request after the cooldown proceeds");
+        assert!(guard.fail_fast_error().is_some(), "the others fail fast");
         guard.lock().as_mut().unwrap().next = Instant::now();
-        assert!(guard.ask("wrap", ready(Ok(()))).await.is_ok());
+        assert!(guard.call("wrap", ready(Ok(()))).await.is_ok());
         assert!(guard.problem().is_none());
     }
 
@@ -267,22 +267,22 @@ mod tests {
     async fn successful_login_does_not_clear_a_denied_key() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
         let denied = ready(Err::<(), _>(ProviderError::Denied("permission denied".into())));
-        assert!(matches!(guard.ask("unwrap", denied).await, Err(ProviderError::Denied(_))));
-        let asked = async { panic!("the provider was called during the cooldown") };
-        assert!(matches!(guard.ask::<()>("unwrap", asked).await, Err(ProviderError::Denied(_))));
+        assert!(matches!(guard.call("unwrap", denied).await, Err(ProviderError::Denied(_))));
+        let request = async { panic!("the provider was called during the cooldown") };
+        assert!(matches!(guard.call::<()>("unwrap", request).await, Err(ProviderError::Denied(_))));
         guard.lock().as_mut().unwrap().next = Instant::now();
-        assert!(guard.ask(LOG_IN, ready(Ok(()))).await.is_ok());
+        assert!(guard.call(LOG_IN, ready(Ok(()))).await.is_ok());
         assert!(guard.problem().unwrap().contains("has been denied"));
         guard.lock().as_mut().unwrap().next = Instant::now();
-        assert!(guard.ask("unwrap", ready(Ok(()))).await.is_ok());
+        assert!(guard.call("unwrap", ready(Ok(()))).await.is_ok());
         assert!(guard.problem().is_none());
     }
 
     #[tokio::test]
     async fn rejected_ciphertext_is_not_an_outage() {
         let guard = Guard::new("vault:k".into(), Metrics::new());
-        let refusal = ready(Err::<(), _>(ProviderError::Refused("invalid ciphertext".into())));
-        assert!(matches!(guard.ask("unwrap", refusal).await, Err(ProviderError::Refused(_))));
+        let rejection = ready(Err::<(), _>(ProviderError::Refused("invalid ciphertext".into())));
+        assert!(matches!(guard.call("unwrap", rejection).await, Err(ProviderError::Refused(_))));
         assert!(guard.problem().is_none());
     }
 }

@@ -96,11 +96,11 @@ impl Key {
     }
 
     /// Records which version of the key wrapped this data key.
-    pub(super) fn saw(&self, wrapped_key: &[u8]) {
+    pub(super) fn record_version(&self, wrapped_key: &[u8]) {
         debug_assert!(!wrapped_key.is_empty(), "a wrapped key is never empty");
         #[cfg(feature = "vault")]
         if let Provider::Vault(key) = &self.provider {
-            key.saw(wrapped_key);
+            key.record_version(wrapped_key);
         }
     }
 
@@ -120,7 +120,7 @@ impl Key {
     ) -> Result<(DataKey, Vec<u8>), ProviderError> {
         #[cfg(feature = "aws-kms")]
         if let (Provider::AwsKms(key), Some(guard)) = (&self.provider, &self.guard) {
-            return guard.ask("generate", key.generate(binding).boxed()).await;
+            return guard.call("generate", key.generate(binding).boxed()).await;
         }
         let mut data_key = Zeroizing::new([0; KEY_BYTES]);
         fill(data_key.as_mut_slice())?;
@@ -215,7 +215,7 @@ impl Key {
         request: BoxFuture<'_, Result<T, ProviderError>>,
     ) -> Result<T, ProviderError> {
         match &self.guard {
-            Some(guard) => guard.ask(operation, request).await,
+            Some(guard) => guard.call(operation, request).await,
             None => request.await,
         }
     }

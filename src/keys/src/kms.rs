@@ -58,9 +58,9 @@ impl KmsKey {
     ) -> Result<(DataKey, Vec<u8>), ProviderError> {
         let request = self.client().await.generate_data_key().key_id(&self.arn);
         let request = request.key_spec(DataKeySpec::Aes256);
-        let answer = request.set_encryption_context(Some(context(binding))).send().await;
-        let answer = answer.map_err(|error| unavailable(&error))?;
-        Ok((data_key(answer.plaintext)?, wrapped(answer.ciphertext_blob)?))
+        let response = request.set_encryption_context(Some(context(binding))).send().await;
+        let response = response.map_err(|error| unavailable(&error))?;
+        Ok((data_key(response.plaintext)?, wrapped(response.ciphertext_blob)?))
     }
 
     pub(super) async fn wrap(
@@ -70,8 +70,8 @@ impl KmsKey {
     ) -> Result<Vec<u8>, ProviderError> {
         let request = self.client().await.encrypt().key_id(&self.arn);
         let request = request.plaintext(Blob::new(data_key.as_slice()));
-        let answer = request.set_encryption_context(Some(context(binding))).send().await;
-        wrapped(answer.map_err(|error| unavailable(&error))?.ciphertext_blob)
+        let response = request.set_encryption_context(Some(context(binding))).send().await;
+        wrapped(response.map_err(|error| unavailable(&error))?.ciphertext_blob)
     }
 
     pub(super) async fn unwrap(
@@ -95,8 +95,8 @@ impl KmsKey {
         // Specifying the key makes AWS reject a data key that was wrapped by another key.
         let request = self.client().await.decrypt().key_id(&self.arn);
         let request = request.ciphertext_blob(Blob::new(wrapped_key));
-        let answer = request.set_encryption_context(context).send().await;
-        let answer = answer.map_err(|error| match error.as_service_error() {
+        let response = request.set_encryption_context(context).send().await;
+        let response = response.map_err(|error| match error.as_service_error() {
             Some(
                 DecryptError::InvalidCiphertextException(_)
                 | DecryptError::IncorrectKeyException(_),
@@ -106,7 +106,7 @@ impl KmsKey {
             ),
             _ => unavailable(&error),
         })?;
-        data_key(answer.plaintext)
+        data_key(response.plaintext)
     }
 
     async fn client(&self) -> &Client {

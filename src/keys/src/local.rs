@@ -136,7 +136,7 @@ impl Kek {
         let file = File::open(path).map_err(|error| failed("open", error))?;
         let mode = file.metadata().map_err(|error| failed("stat", error))?.mode() & 0o777;
         if mode & 0o077 != 0 {
-            close(path, &file, mode);
+            restrict_permissions(path, &file, mode);
         }
         let mut text = Zeroizing::new(String::new());
         file.take(KEK_FILE_BYTES_MAX)
@@ -149,7 +149,7 @@ impl Kek {
 
 /// Removes group and other permissions. Loose permissions don't fail startup, because Kubernetes restores
 /// group access every time it starts a pod that has an `fsGroup`.
-fn close(path: &Path, file: &File, mode: u32) {
+fn restrict_permissions(path: &Path, file: &File, mode: u32) {
     let closed = file.set_permissions(Permissions::from_mode(0o600));
     tracing::warn!(
         path = %path.display(),

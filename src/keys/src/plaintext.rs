@@ -10,7 +10,7 @@ use super::Binding;
 const MAGIC: &[u8; 5] = b"PRAW\x01";
 
 /// Whether a stored secret is unencrypted.
-pub(super) fn is_clear(blob: &[u8]) -> bool {
+pub(super) fn is_plaintext(blob: &[u8]) -> bool {
     blob.starts_with(MAGIC)
 }
 

@@ -54,7 +54,7 @@ async fn report(handle: &Handle, keys: &[String]) -> Result<(), String> {
     let actor = Actor { principal, source: String::new(), request_id: String::new(), method: None };
     let proposed = handle.propose(&Envelope::new(actor, command), REPORT_TIMEOUT).await;
     match proposed.map_err(|error| error.to_string())? {
-        Committed { outcome: Outcome::Refused(refusal), .. } => Err(refusal.detail),
+        Committed { outcome: Outcome::Refused(rejection), .. } => Err(rejection.detail),
         _ => Ok(()),
     }
 }

@@ -156,7 +156,7 @@ impl Keyring {
         };
         self.0.sealing.store(at, Ordering::Relaxed);
         if let Ok(parsed) = Envelope::parse(key_check) {
-            self.sealing().saw(parsed.wrapped_key);
+            self.sealing().record_version(parsed.wrapped_key);
         }
         true
     }
@@ -187,7 +187,7 @@ impl Keyring {
     /// # Errors
     /// `Unavailable` if the provider is unreachable or doesn't create a new version.
     pub async fn rotate(&self, name: &str) -> Result<(), KeyError> {
-        self.named(name)?.rotate().await.map_err(|trouble| match trouble {
+        self.named(name)?.rotate().await.map_err(|error| match error {
             ProviderError::Unavailable(reason)
             | ProviderError::Refused(reason)
             | ProviderError::Denied(reason) => KeyError::Unavailable(reason),
@@ -203,14 +203,14 @@ impl Keyring {
         binding: &Binding<'_>,
         envelope: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, KeyError> {
-        if plaintext::is_clear(envelope) {
-            return self.open_clear(binding, envelope);
+        if plaintext::is_plaintext(envelope) {
+            return self.open_plaintext(binding, envelope);
         }
         let (key, parsed) = self.parse(binding, envelope)?;
         let data_key = self.data_key(key, binding, &parsed, DATA_KEY_AGE_MAX).await?;
         parsed
             .decrypt(&data_key, &binding.bytes())
-            .map_err(|fault| refused(binding, fault.to_string()))
+            .map_err(|fault| decrypt_error(binding, fault.to_string()))
     }
 
     /// Rewraps a secret with the latest version of the active key. Returns `None` if the secret already uses
@@ -227,7 +227,7 @@ impl Keyring {
         envelope: &[u8],
     ) -> Result<Option<Vec<u8>>, KeyError> {
         let to = self.sealing();
-        if matches!(to.provider, Provider::Plaintext) || plaintext::is_clear(envelope) {
+        if matches!(to.provider, Provider::Plaintext) || plaintext::is_plaintext(envelope) {
             if sealed_with(envelope).as_ref() == Some(&to.name) {
                 return Ok(None);
             }
@@ -241,18 +241,18 @@ impl Keyring {
         let data_key = self.data_key(from, binding, &parsed, DATA_KEY_AGE_MAX).await?;
         parsed
             .decrypt(&data_key, &binding.bytes())
-            .map_err(|fault| refused(binding, fault.to_string()))?;
-        let trouble = |trouble| self.trouble(binding, trouble);
-        let wrapped_key = to.wrap(binding, &data_key).await.map_err(trouble)?;
+            .map_err(|fault| decrypt_error(binding, fault.to_string()))?;
+        let error = |error| self.key_error(binding, error);
+        let wrapped_key = to.wrap(binding, &data_key).await.map_err(error)?;
         let rewrapped = Envelope {
             provider: to.provider().1,
             key_id: to.id().as_bytes(),
             wrapped_key: &wrapped_key,
             ..parsed
         };
-        let again = to.unwrap(binding, &rewrapped).await.map_err(trouble)?;
+        let again = to.unwrap(binding, &rewrapped).await.map_err(error)?;
         if !bool::from(again.as_slice().ct_eq(data_key.as_slice())) {
-            return Err(refused(binding, Fault::Commitment.to_string()));
+            return Err(decrypt_error(binding, Fault::Commitment.to_string()));
         }
         self.keep(to, binding, &wrapped_key, again);
         Ok(Some(rewrapped.encode()))
@@ -264,7 +264,7 @@ impl Keyring {
     /// # Errors
     /// See [`KeyError`].
     pub async fn keep_warm(&self, binding: &Binding<'_>, envelope: &[u8]) -> Result<(), KeyError> {
-        if plaintext::is_clear(envelope) {
+        if plaintext::is_plaintext(envelope) {
             return Ok(());
         }
         let (key, parsed) = self.parse(binding, envelope)?;
@@ -284,12 +284,12 @@ impl Keyring {
         envelope: &[u8],
     ) -> Result<(), KeyError> {
         self.0.data_keys.forget_old();
-        if plaintext::is_clear(envelope) {
+        if plaintext::is_plaintext(envelope) {
             return Ok(());
         }
         let (key, parsed) = self.parse(binding, envelope)?;
         let opened = key.unwrap(binding, &parsed).await;
-        let data_key = opened.map_err(|trouble| self.trouble(binding, trouble))?;
+        let data_key = opened.map_err(|error| self.key_error(binding, error))?;
         self.keep(key, binding, parsed.wrapped_key, data_key);
         Ok(())
     }
@@ -317,10 +317,11 @@ impl Keyring {
         envelope: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, KeyError> {
         let (kind, record) = ("version 1 secret", record.to_owned());
-        let refused = |reason| KeyError::Refused { kind, record: record.clone(), reason };
-        let parsed = EnvelopeV1::parse(envelope).map_err(|fault| refused(fault.to_string()))?;
+        let decrypt_error = |reason| KeyError::Refused { kind, record: record.clone(), reason };
+        let parsed =
+            EnvelopeV1::parse(envelope).map_err(|fault| decrypt_error(fault.to_string()))?;
         let provider = parsed.provider();
-        let mut failure = refused(format!(
+        let mut failure = decrypt_error(format!(
             "this node has no key for the provider that encrypted it: {}",
             provider_name(provider)
         ));
@@ -328,14 +329,16 @@ impl Keyring {
             // A version 1 envelope doesn't identify its key, so try them all.
             match key.unwrap_v1(parsed.wrapped_key).await {
                 Ok(data_key) => {
-                    return parsed.decrypt(&data_key).map_err(|fault| refused(fault.to_string()));
+                    return parsed
+                        .decrypt(&data_key)
+                        .map_err(|fault| decrypt_error(fault.to_string()));
                 }
                 Err(ProviderError::Unavailable(reason) | ProviderError::Denied(reason)) => {
                     failure = KeyError::Unavailable(reason);
                 }
                 // An unavailable provider may have the right key, so keep its error.
                 Err(ProviderError::Refused(_)) if matches!(failure, KeyError::Unavailable(_)) => {}
-                Err(ProviderError::Refused(reason)) => failure = refused(reason),
+                Err(ProviderError::Refused(reason)) => failure = decrypt_error(reason),
             }
         }
         Err(failure)
@@ -364,7 +367,7 @@ impl Keyring {
             return Ok(plaintext::write(binding, secret));
         }
         let fresh = key.fresh(binding).await;
-        let (data_key, wrapped_key) = fresh.map_err(|trouble| self.trouble(binding, trouble))?;
+        let (data_key, wrapped_key) = fresh.map_err(|error| self.key_error(binding, error))?;
         let mut nonce = [0; NONCE_BYTES];
         getrandom::fill(&mut nonce).map_err(|error| KeyError::Unavailable(error.to_string()))?;
         let wrapped = Wrapped {
@@ -385,14 +388,14 @@ impl Keyring {
     ) -> Result<(&Key, Envelope<'e>), KeyError> {
         let keys = &self.0.keys;
         let parsed =
-            Envelope::parse(envelope).map_err(|fault| refused(binding, fault.to_string()))?;
+            Envelope::parse(envelope).map_err(|fault| decrypt_error(binding, fault.to_string()))?;
         if let Some(key) = keys.iter().find(|key| key.has_sealed(&parsed)) {
             return Ok((key, parsed));
         }
         if keys.iter().all(|key| matches!(key.provider, Provider::Plaintext)) {
             let reason =
                 "it is encrypted, but encryption is disabled on this node; configure its key";
-            return Err(refused(binding, reason.to_owned()));
+            return Err(decrypt_error(binding, reason.to_owned()));
         }
         Err(KeyError::WrongKey {
             kind: binding.kind.name(),
@@ -423,12 +426,12 @@ impl Keyring {
                 self.keep(key, binding, envelope.wrapped_key, data_key.clone());
                 Ok(data_key)
             }
-            Err(trouble) => {
-                if let Some(data_key) = data_keys.during(&trouble, &id) {
+            Err(error) => {
+                if let Some(data_key) = data_keys.fallback(&error, &id) {
                     metrics.data_keys_used.inc();
                     return Ok(data_key);
                 }
-                Err(self.trouble(binding, trouble))
+                Err(self.key_error(binding, error))
             }
         }
     }
@@ -440,37 +443,37 @@ impl Keyring {
         }
     }
 
-    fn trouble(&self, binding: &Binding<'_>, trouble: ProviderError) -> KeyError {
-        match trouble {
+    fn key_error(&self, binding: &Binding<'_>, error: ProviderError) -> KeyError {
+        match error {
             ProviderError::Unavailable(reason) | ProviderError::Denied(reason) => {
                 KeyError::Unavailable(reason)
             }
-            ProviderError::Refused(reason) => refused(binding, reason),
+            ProviderError::Refused(reason) => decrypt_error(binding, reason),
         }
     }
 
-    fn open_clear(
+    fn open_plaintext(
         &self,
         binding: &Binding<'_>,
         blob: &[u8],
     ) -> Result<Zeroizing<Vec<u8>>, KeyError> {
         if !self.0.keys.iter().any(|key| matches!(key.provider, Provider::Plaintext)) {
             let reason = "it is not encrypted, but this node requires encryption; it may have been tampered with";
-            return Err(refused(binding, reason.to_owned()));
+            return Err(decrypt_error(binding, reason.to_owned()));
         }
-        plaintext::read(binding, blob).map_err(|reason| refused(binding, reason.to_owned()))
+        plaintext::read(binding, blob).map_err(|reason| decrypt_error(binding, reason.to_owned()))
     }
 }
 
 /// Returns the name of the key that encrypted an envelope, or `None` if the envelope is malformed.
 pub fn sealed_with(envelope: &[u8]) -> Option<String> {
-    if plaintext::is_clear(envelope) {
+    if plaintext::is_plaintext(envelope) {
         return Some(PLAINTEXT.to_owned());
     }
     Envelope::parse(envelope).ok().map(|parsed| name_of(&parsed))
 }
 
-fn refused(binding: &Binding<'_>, reason: String) -> KeyError {
+fn decrypt_error(binding: &Binding<'_>, reason: String) -> KeyError {
     KeyError::Refused { kind: binding.kind.name(), record: binding.record.to_owned(), reason }
 }
 

@@ -43,7 +43,7 @@ fn bytes(hex_line: &str) -> Vec<u8> {
     hex::decode(hex_line.trim()).unwrap()
 }
 
-fn refused(result: Result<Zeroizing<Vec<u8>>, KeyError>) -> String {
+fn rejection(result: Result<Zeroizing<Vec<u8>>, KeyError>) -> String {
     match result {
         Err(KeyError::Refused { reason, .. }) => reason,
         other => panic!("expected a rejection, got {other:?}"),
@@ -85,7 +85,7 @@ async fn envelope_does_not_decrypt_with_another_binding() {
     let ring = Keyring::local(kek());
     let here = binding();
     let sealed = ring.seal(&here, SECRET).await.unwrap();
-    let elsewhere = [
+    let other_bindings = [
         ("another version", Binding { version: 2, ..here }),
         ("an older version", Binding { version: 0, ..here }),
         ("another seal domain", Binding { seal_domain: [9; 16], ..here }),
@@ -95,8 +95,8 @@ async fn envelope_does_not_decrypt_with_another_binding() {
         // The same bytes with different boundaries. Lengths are part of the binding.
         ("shifted parts", Binding { org: "acmegenesis", record: "", ..here }),
     ];
-    for (what, place) in elsewhere {
-        let reason = refused(ring.open(&place, &sealed).await);
+    for (what, other_binding) in other_bindings {
+        let reason = rejection(ring.open(&other_binding, &sealed).await);
         assert!(reason.contains("another record"), "{what}: {reason}");
     }
 }
@@ -107,9 +107,9 @@ async fn every_flipped_bit_and_every_truncation_is_rejected() {
     let sealed = bytes(GOLDEN_V2);
     for at in 0..sealed.len() {
         for bit in 0..8 {
-            let mut damaged = sealed.clone();
-            damaged[at] ^= 1 << bit;
-            assert!(ring.open(&binding(), &damaged).await.is_err(), "byte {at}, bit {bit}");
+            let mut corrupt = sealed.clone();
+            corrupt[at] ^= 1 << bit;
+            assert!(ring.open(&binding(), &corrupt).await.is_err(), "byte {at}, bit {bit}");
         }
         assert!(ring.open(&binding(), &sealed[..at]).await.is_err(), "first {at} bytes");
     }
@@ -137,7 +137,7 @@ async fn envelope_with_a_forged_key_id_is_rejected() {
     let claimed =
         Envelope { key_id: other.key_id().as_bytes(), ..Envelope::parse(&sealed).unwrap() };
     let ring = Keyring::local(Kek::from_bytes(&[7; 32]));
-    assert!(refused(ring.open(&binding(), &claimed.encode()).await).contains("data key"));
+    assert!(rejection(ring.open(&binding(), &claimed.encode()).await).contains("data key"));
 }
 
 #[tokio::test]
@@ -145,8 +145,8 @@ async fn a_data_key_that_was_swapped_fails_its_commitment() {
     let local = Local::new(kek());
     let sealed = bytes(GOLDEN_V2);
     let wrapped_key = local.wrap(&binding().bytes(), &Zeroizing::new([1; 32]), &golden_random());
-    let planted = Envelope { wrapped_key: &wrapped_key, ..Envelope::parse(&sealed).unwrap() };
-    let reason = refused(Keyring::local(kek()).open(&binding(), &planted.encode()).await);
+    let forged = Envelope { wrapped_key: &wrapped_key, ..Envelope::parse(&sealed).unwrap() };
+    let reason = rejection(Keyring::local(kek()).open(&binding(), &forged.encode()).await);
     assert!(reason.contains("does not match"), "{reason}");
 }
 
@@ -183,9 +183,9 @@ async fn cluster_key_check_selects_the_active_key() {
         let sealed = moving.seal(&binding(), SECRET).await.unwrap();
         assert_eq!(sealed_with(&sealed).as_deref(), Some(expected.sealing_key()));
     }
-    let stranger = check(ring(&[3])).await;
-    let refused = check::pass(&moving, [7; 16], &stranger).await;
-    assert!(matches!(refused, Err(KeyError::WrongKey { .. })), "{refused:?}");
+    let foreign = check(ring(&[3])).await;
+    let rejected = check::pass(&moving, [7; 16], &foreign).await;
+    assert!(matches!(rejected, Err(KeyError::WrongKey { .. })), "{rejected:?}");
     assert_eq!(moving.sealing_key(), new.sealing_key(), "nothing changed");
 }
 
@@ -195,10 +195,10 @@ async fn undecryptable_secret_is_not_rewrapped() {
     let mut sealed = ring(&[1]).seal(&binding(), SECRET).await.unwrap();
     assert!(moving.rewrap(&Binding { version: 2, ..binding() }, &sealed).await.is_err());
     *sealed.last_mut().unwrap() ^= 1;
-    assert!(refused_rewrap(moving.rewrap(&binding(), &sealed).await).contains("corrupt"));
+    assert!(rewrap_rejection(moving.rewrap(&binding(), &sealed).await).contains("corrupt"));
 }
 
-fn refused_rewrap(result: Result<Option<Vec<u8>>, KeyError>) -> String {
+fn rewrap_rejection(result: Result<Option<Vec<u8>>, KeyError>) -> String {
     match result {
         Err(KeyError::Refused { reason, .. }) => reason,
         other => panic!("expected a rejection, got {other:?}"),
@@ -213,7 +213,7 @@ async fn plaintext_secrets_are_encrypted_during_migration_and_rejected_after_it(
     let sealed = moving.rewrap(&binding(), &unsealed).await.unwrap().expect("it is plaintext");
     let moved = Keyring::new(vec![local()]);
     assert_eq!(moved.open(&binding(), &sealed).await.unwrap().as_slice(), SECRET);
-    assert!(refused(moved.open(&binding(), &unsealed).await).contains("tampered"));
+    assert!(rejection(moved.open(&binding(), &unsealed).await).contains("tampered"));
 }
 
 #[tokio::test]
@@ -222,12 +222,12 @@ async fn plaintext_and_encrypted_blobs_are_never_confused() {
     let unsealed = plain.seal(&binding(), SECRET).await.unwrap();
     assert_eq!(plain.open(&binding(), &unsealed).await.unwrap().as_slice(), SECRET);
     let moved = Binding { version: 2, ..binding() };
-    assert!(refused(plain.open(&moved, &unsealed).await).contains("another record"));
-    assert!(refused(plain.open(&binding(), &unsealed[..20]).await).contains("truncated"));
+    assert!(rejection(plain.open(&moved, &unsealed).await).contains("another record"));
+    assert!(rejection(plain.open(&binding(), &unsealed[..20]).await).contains("truncated"));
     let ring = Keyring::local(kek());
-    assert!(refused(ring.open(&binding(), &unsealed).await).contains("tampered"));
-    assert!(refused(plain.open(&binding(), &bytes(GOLDEN_V2)).await).contains("it is encrypted"));
-    assert!(refused(ring.open(&binding(), SECRET).await).contains("not an envelope"));
+    assert!(rejection(ring.open(&binding(), &unsealed).await).contains("tampered"));
+    assert!(rejection(plain.open(&binding(), &bytes(GOLDEN_V2)).await).contains("it is encrypted"));
+    assert!(rejection(ring.open(&binding(), SECRET).await).contains("not an envelope"));
 }
 
 #[tokio::test]
@@ -235,11 +235,11 @@ async fn version_1_is_decrypted_only_on_explicit_request() {
     let ring = Keyring::local(kek());
     let old = bytes(GOLDEN_V1);
     assert_eq!(ring.open_v1("alpha", &old).await.unwrap().as_slice(), SECRET);
-    assert!(refused(ring.open(&binding(), &old).await).contains("version 1"));
-    assert!(refused(ring.open_v1("alpha", &bytes(GOLDEN_V2)).await).contains("version 2"));
-    assert!(refused(Keyring::plaintext().open_v1("alpha", &old).await).contains("no key"));
+    assert!(rejection(ring.open(&binding(), &old).await).contains("version 1"));
+    assert!(rejection(ring.open_v1("alpha", &bytes(GOLDEN_V2)).await).contains("version 2"));
+    assert!(rejection(Keyring::plaintext().open_v1("alpha", &old).await).contains("no key"));
     let other = Keyring::local(Kek::from_bytes(&[7; 32]));
-    assert!(refused(other.open_v1("alpha", &old).await).contains("data key"));
+    assert!(rejection(other.open_v1("alpha", &old).await).contains("data key"));
     for at in 0..old.len() {
         assert!(ring.open_v1("alpha", &old[..at]).await.is_err(), "first {at} bytes");
     }
@@ -267,21 +267,21 @@ fn keys_are_read_as_hex_or_base64_and_never_shown() {
         assert!(Kek::parse(text).is_err(), "{text}");
     }
     assert_eq!(format!("{:?}", kek()), "Kek([redacted])");
-    let shown = format!("{:?}", Keyring::local(kek()));
-    assert!(shown.contains(&id) && !shown.contains("0001"), "{shown}");
+    let debug = format!("{:?}", Keyring::local(kek()));
+    assert!(debug.contains(&id) && !debug.contains("0001"), "{debug}");
 }
 
 #[test]
 fn key_file_is_created_once_and_restricted_to_its_owner() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("kek");
-    let (made, now) = Kek::load_or_create(&path).unwrap();
+    let (created, now) = Kek::load_or_create(&path).unwrap();
     assert!(now);
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     let (read, now) = Kek::load_or_create(&path).unwrap();
     assert!(!now);
     let name = |kek| format!("{:?}", Keyring::local(kek).sealing_key());
-    assert_eq!(name(made), name(read.clone()));
+    assert_eq!(name(created), name(read.clone()));
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o660)).unwrap();
     assert_eq!(name(Kek::load(&path).unwrap()), name(read));
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);

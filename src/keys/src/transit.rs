@@ -92,7 +92,7 @@ impl TransitKey {
     }
 
     /// Records the key version of a wrapped data key.
-    pub(super) fn saw(&self, wrapped_key: &[u8]) {
+    pub(super) fn record_version(&self, wrapped_key: &[u8]) {
         self.newest.fetch_max(version(wrapped_key), Ordering::Relaxed);
     }
 
@@ -138,7 +138,7 @@ impl TransitKey {
         let encrypted = self.encrypt(&STANDARD.encode("one context"), &sample).await?;
         match self.decrypt(Some(&STANDARD.encode("another one")), &encrypted).await {
             Err(ProviderError::Refused(_)) => Ok(()),
-            Err(trouble) => Err(trouble),
+            Err(error) => Err(error),
             Ok(_) => Err(ProviderError::Unavailable(format!(
                 "the key {} does not have key derivation enabled: create another with derived=true",
                 self.id
@@ -155,15 +155,15 @@ impl TransitKey {
     async fn encrypt(&self, context: &str, data_key: &DataKey) -> Result<Vec<u8>, ProviderError> {
         let path = format!("{}/encrypt/{}", self.mount, self.name);
         let plaintext = ZeroizedString(Zeroizing::new(STANDARD.encode(data_key.as_slice())));
-        let answer = self.vault.post(&path, &Encrypt { plaintext, context }).await;
+        let response = self.vault.post(&path, &Encrypt { plaintext, context }).await;
         let TransitResponse { data: Encrypted { ciphertext } } =
-            answer.map_err(|trouble| match trouble {
+            response.map_err(|error| match error {
                 // An encrypt request has no ciphertext that could be invalid, so a rejection means that the
                 // key is unusable.
                 ProviderError::Refused(reason) => ProviderError::Unavailable(reason),
-                trouble => trouble,
+                error => error,
             })?;
-        self.saw(ciphertext.as_bytes());
+        self.record_version(ciphertext.as_bytes());
         Ok(ciphertext.into_bytes())
     }
 

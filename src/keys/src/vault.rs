@@ -26,13 +26,13 @@ use super::guard::PROVIDER_TIMEOUT;
 use super::provider_error::ProviderError;
 
 /// Maximum size of a response, in bytes. A data key and its wrapped form take a few hundred.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Delay before retrying a request to a server whose replicated state is lagging.
-const SYNC_PAUSE: Duration = Duration::from_millis(100);
+const SYNC_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Delay before the next login, after a new login failed to resolve a 403. Each login leaves a lease on the
 /// server.
-const VAIN_LOGIN_PAUSE: Duration = Duration::from_secs(5 * 60);
+const RELOGIN_COOLDOWN: Duration = Duration::from_secs(5 * 60);
 /// The Transit engine's message for a deleted key.
 const NO_SUCH_KEY: &str = "encryption key not found";
 
@@ -122,7 +122,7 @@ pub struct Vault {
     login: Login,
     session: Mutex<Option<Session>>,
     /// The last time that a new login failed to resolve a 403.
-    vain_login: Mutex<Option<Instant>>,
+    ineffective_login_at: Mutex<Option<Instant>>,
 }
 
 /// A Vault token with its lease.
@@ -216,7 +216,7 @@ impl Vault {
             namespace,
             login,
             session: Mutex::default(),
-            vain_login: Mutex::default(),
+            ineffective_login_at: Mutex::default(),
         })
     }
 
@@ -232,18 +232,18 @@ impl Vault {
         body: &impl Serialize,
     ) -> Result<T, ProviderError> {
         let token = self.token().await?;
-        let mut answer = self.send_until_synced(path, &token, body).await?;
+        let mut response = self.send_until_synced(path, &token, body).await?;
         let is_forbidden =
-            |answer: &VaultResult<T>| matches!(answer, Err((StatusCode::FORBIDDEN, _)));
-        if is_forbidden(&answer) && self.may_log_in_again().await {
+            |response: &VaultResult<T>| matches!(response, Err((StatusCode::FORBIDDEN, _)));
+        if is_forbidden(&response) && self.may_log_in_again().await {
             self.session.lock().await.take();
             let token = self.token().await?;
-            answer = self.send_until_synced(path, &token, body).await?;
+            response = self.send_until_synced(path, &token, body).await?;
             // A 403 immediately after a login indicates a missing policy, which another login won't fix.
-            let vain = is_forbidden(&answer).then(Instant::now);
-            *self.vain_login.lock().await = vain;
+            let ineffective_at = is_forbidden(&response).then(Instant::now);
+            *self.ineffective_login_at.lock().await = ineffective_at;
         }
-        answer.map_err(|(status, reason)| match status {
+        response.map_err(|(status, reason)| match status {
             StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => ProviderError::Denied(reason),
             StatusCode::BAD_REQUEST if reason.contains(NO_SUCH_KEY) => {
                 ProviderError::Denied(reason)
@@ -255,7 +255,10 @@ impl Vault {
 
     /// Whether to log in again after a 403. Returns `false` if that recently failed to help.
     async fn may_log_in_again(&self) -> bool {
-        self.vain_login.lock().await.is_none_or(|vain| vain.elapsed() >= VAIN_LOGIN_PAUSE)
+        self.ineffective_login_at
+            .lock()
+            .await
+            .is_none_or(|ineffective_at| ineffective_at.elapsed() >= RELOGIN_COOLDOWN)
     }
 
     /// Sends a POST request, retrying until the login has been replicated to the responding server.
@@ -266,12 +269,12 @@ impl Vault {
         body: &impl Serialize,
     ) -> Result<VaultResult<T>, ProviderError> {
         loop {
-            let answer = self.send(Method::POST, path, Some(token), Some(body)).await?;
-            if !matches!(&answer, Err((StatusCode::PRECONDITION_FAILED, _))) {
-                return Ok(answer);
+            let response = self.send(Method::POST, path, Some(token), Some(body)).await?;
+            if !matches!(&response, Err((StatusCode::PRECONDITION_FAILED, _))) {
+                return Ok(response);
             }
             // The loop is bounded by the caller's PROVIDER_TIMEOUT.
-            sleep(SYNC_PAUSE).await;
+            sleep(SYNC_RETRY_DELAY).await;
         }
     }
 
@@ -317,7 +320,7 @@ impl Vault {
     }
 
     async fn log_in(&self) -> Result<Session, ProviderError> {
-        let refused = |(_, reason): (StatusCode, String)| {
+        let login_error = |(_, reason): (StatusCode, String)| {
             ProviderError::Unavailable(format!("login failed: {reason}"))
         };
         let (mount, body) = match &self.login {
@@ -325,13 +328,13 @@ impl Vault {
                 let token = token.read().await?;
                 let path = "auth/token/lookup-self";
                 let none: Option<&()> = None;
-                let answer =
+                let response =
                     self.send::<LookupResponse>(Method::GET, path, Some(&token), none).await?;
-                let TokenInfo { ttl, renewable } = match answer {
+                let TokenInfo { ttl, renewable } = match response {
                     // Token self-lookup is granted by the `default` policy, which the token may lack. Its
                     // first use shows whether it works, and an expired token is reloaded from its file.
                     Err((StatusCode::FORBIDDEN, _)) => TokenInfo { ttl: 0, renewable: false },
-                    answer => answer.map_err(refused)?.data,
+                    response => response.map_err(login_error)?.data,
                 };
                 return Ok(Session::new(token, ttl, renewable));
             }
@@ -354,8 +357,8 @@ impl Vault {
         // `vault auth list` shows a mount as `approle/`, and other commands as `auth/approle`.
         let mount = mount.trim_matches('/');
         let path = format!("auth/{}/login", mount.strip_prefix("auth/").unwrap_or(mount));
-        let answer = self.send::<AuthResponse>(Method::POST, &path, None, Some(&body)).await?;
-        let Grant { client_token, lease_duration, renewable } = answer.map_err(refused)?.auth;
+        let response = self.send::<AuthResponse>(Method::POST, &path, None, Some(&body)).await?;
+        let Grant { client_token, lease_duration, renewable } = response.map_err(login_error)?.auth;
         Ok(Session::new(client_token, lease_duration, renewable))
     }
 
@@ -382,9 +385,9 @@ impl Vault {
         }
         let mut response = request.send().await.map_err(unavailable)?;
         let status = response.status();
-        let mut bytes = Zeroizing::new(Vec::with_capacity(ANSWER_BYTES_MAX));
+        let mut bytes = Zeroizing::new(Vec::with_capacity(RESPONSE_BYTES_MAX));
         while let Some(chunk) = response.chunk().await.map_err(unavailable)? {
-            if bytes.len() + chunk.len() > ANSWER_BYTES_MAX {
+            if bytes.len() + chunk.len() > RESPONSE_BYTES_MAX {
                 return Err(ProviderError::Unavailable(format!(
                     "{path}: the response is too large"
                 )));
@@ -398,8 +401,7 @@ impl Vault {
                 ProviderError::Unavailable(format!("{path}: not a valid Vault response"))
             });
         }
-        let reasons =
-            serde_json::from_slice::<ErrorResponse>(&bytes).map(|refusals| refusals.errors);
+        let reasons = serde_json::from_slice::<ErrorResponse>(&bytes).map(|parsed| parsed.errors);
         let reasons = reasons.unwrap_or_default().join("; ");
         Ok(Err((status, format!("{path}: {status} {}", reasons.trim()).trim_end().to_owned())))
     }

@@ -97,7 +97,7 @@ async fn serve(
     enroll: &dyn Enroll,
     from: Option<SocketAddr>,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
-    let asked = async {
+    let receiving = async {
         let (send, mut receive) = connection.accept_bi().await?;
         let request = match read_message(&mut receive).await {
             // The device finished its stream early, which counts as a malformed request.
@@ -108,9 +108,9 @@ async fn serve(
         };
         Ok::<_, Box<dyn Error + Send + Sync>>((send, receive, request))
     };
-    let (mut send, receive, request) = timeout(REQUEST_TIMEOUT, asked).await??;
+    let (mut send, receive, request) = timeout(REQUEST_TIMEOUT, receiving).await??;
     let response = respond(request, enroll, from).await;
-    let farewell = async {
+    let responding = async {
         send.write_all(&framed(&response.encode())).await?;
         send.finish()?;
         discard(receive).await;
@@ -118,7 +118,7 @@ async fn serve(
         Ok(())
     };
     // It isn't an error if the device doesn't close the connection in time.
-    timeout(FAREWELL_TIMEOUT, farewell).await.unwrap_or(Ok(()))
+    timeout(FAREWELL_TIMEOUT, responding).await.unwrap_or(Ok(()))
 }
 
 /// Returns the response to a message, whether or not it is valid.
@@ -152,17 +152,17 @@ async fn discard(receive: RecvStream) {
 }
 
 /// Sends an enrollment request on a connection, reads the response, and closes the connection.
-pub(crate) async fn ask(
+pub(crate) async fn send_request(
     connection: Connection,
     request: &EnrollmentRequest,
 ) -> Result<EnrollmentResponse, NoResponse> {
-    let asking = async {
+    let exchange = async {
         let (mut send, mut receive) = connection.open_bi().await.map_err(lost)?;
         send.write_all(&framed(&request.encode())).await.map_err(io::Error::from)?;
         send.finish().map_err(io::Error::from)?;
         read_message(&mut receive).await
     };
-    let message = timeout(RESPONSE_TIMEOUT, asking)
+    let message = timeout(RESPONSE_TIMEOUT, exchange)
         .await
         .map_err(|_| NoResponse::Timeout)?
         .map_err(NoResponse::Lost)?;

@@ -50,7 +50,7 @@ pub(crate) fn fields(
 pub fn announce(certificate: &MeshCertificate) -> Frame {
     let claims = certificate.claims();
     let written = (&claims.subject_key, claims.issued_at_ms);
-    whole(key(certificate), written, &fields(certificate, claims.issued_at_ms))
+    snapshot(key(certificate), written, &fields(certificate, claims.issued_at_ms))
 }
 
 /// Returns the frame that announces a key's revocation as a whole document. The encoding is deterministic.
@@ -63,12 +63,16 @@ pub fn revoke(subject_key: &[u8; 32], reason: &str, timestamp_ms: u64) -> Frame 
         ("reason", reason.into()),
         ("timestamp_ms", i64::try_from(timestamp_ms).unwrap_or(i64::MAX).into()),
     ];
-    whole(key, (subject_key, timestamp_ms), &fields)
+    snapshot(key, (subject_key, timestamp_ms), &fields)
 }
 
 /// Builds a whole document. Each write time gets a new actor, because receivers would lack an
 /// earlier change of the same actor.
-fn whole(key: String, (subject_key, at_ms): (&[u8; 32], u64), fields: &[(&str, Value)]) -> Frame {
+fn snapshot(
+    key: String,
+    (subject_key, at_ms): (&[u8; 32], u64),
+    fields: &[(&str, Value)],
+) -> Frame {
     let actor = [subject_key.as_slice(), &at_ms.to_be_bytes()].concat();
     let mut document = AutoCommit::new().with_actor(ActorId::from(actor));
     for (name, value) in fields {

@@ -97,8 +97,8 @@ fn outermost_hidden<'p>(
 ) -> Option<(usize, &'p ObjId)> {
     let children = ancestors.iter().skip(1).map(|(id, _)| id).chain([object]);
     ancestors.iter().zip(children).enumerate().find_map(|(depth, ((parent, prop), child))| {
-        let shown = document.get(parent, prop.clone()).ok().flatten();
-        shown.is_none_or(|(_, id)| id != *child).then_some((depth, child))
+        let visible = document.get(parent, prop.clone()).ok().flatten();
+        visible.is_none_or(|(_, id)| id != *child).then_some((depth, child))
     })
 }
 

@@ -180,19 +180,19 @@ impl MeshEndpoint {
         key: &FormationKey,
         dialect: Dialect,
     ) -> Result<Connection, LinkError> {
-        let connection = self.reach(peer, SYNC_ALPN).await?;
+        let connection = self.dial(peer, SYNC_ALPN).await?;
         if dialect == Dialect::Keyless {
             // The peer would treat the first stream as a document stream.
-            return settle(connection, Ok(()));
+            return close_on_error(connection, Ok(()));
         }
-        let greeted = async {
+        let authenticated = async {
             let (mut send, mut receive) = connection.open_bi().await.map_err(LinkError::from)?;
             handshake::connect(&mut send, &mut receive, key, dialect).await.map_err(LinkError::from)
         };
-        settle(connection.clone(), greeted.await)
+        close_on_error(connection.clone(), authenticated.await)
     }
 
-    async fn reach(&self, peer: &PeerAddress, alpn: &[u8]) -> Result<Connection, LinkError> {
+    async fn dial(&self, peer: &PeerAddress, alpn: &[u8]) -> Result<Connection, LinkError> {
         let sockets = peer.sockets.iter().copied().map(TransportAddr::Ip);
         let address = EndpointAddr::from_parts(peer.id, sockets);
         timeout(CONNECT_TIMEOUT, self.endpoint.connect(address, alpn))
@@ -213,8 +213,8 @@ impl MeshEndpoint {
         at: &PeerAddress,
         request: &EnrollmentRequest,
     ) -> Result<EnrollmentResponse, NoResponse> {
-        let connection = self.reach(at, ENROLL_ALPN).await.map_err(NoResponse::NotReached)?;
-        admission::ask(connection, request).await
+        let connection = self.dial(at, ENROLL_ALPN).await.map_err(NoResponse::NotReached)?;
+        admission::send_request(connection, request).await
     }
 
     /// Returns an acceptor for this endpoint. One is enough; several would split the incoming peers.
@@ -226,7 +226,7 @@ impl MeshEndpoint {
             certified: None,
             enroll: None,
             handshakes: JoinSet::new(),
-            places: HandshakeSlots::default(),
+            slots: HandshakeSlots::default(),
             enrollments: JoinSet::new(),
         }
     }
@@ -246,7 +246,7 @@ pub struct Acceptor {
     certified: Option<Arc<CertificateBundle>>,
     enroll: Option<Arc<dyn Enroll>>,
     handshakes: JoinSet<Result<HandshakeOutcome, LinkError>>,
-    places: HandshakeSlots,
+    slots: HandshakeSlots,
     enrollments: JoinSet<()>,
 }
 
@@ -297,13 +297,13 @@ impl Acceptor {
         &mut self,
     ) -> Option<Result<(Connection, Dialect), (Option<EndpointId>, LinkError)>> {
         loop {
-            let has_room = self.places.are_left();
+            let has_room = self.slots.has_capacity();
             tokio::select! {
                 Some(done) = self.handshakes.join_next_with_id() => {
-                    let (id, greeted) =
+                    let (id, authenticated) =
                         done.unwrap_or_else(|error| (error.id(), Err(LinkError::Broken(error))));
-                    self.places.free(id);
-                    match greeted {
+                    self.slots.free(id);
+                    match authenticated {
                         Ok(HandshakeOutcome::Member(connection, dialect)) => {
                             return Some(Ok((connection, dialect)));
                         }
@@ -314,12 +314,12 @@ impl Acceptor {
                 }
                 Some(_) = self.enrollments.join_next() => {}
                 incoming = self.endpoint.accept(), if has_room => {
-                    let Some((incoming, address)) = self.places.let_in(incoming?) else { continue };
-                    let greeted = greet(incoming, self.key.clone(), self.certified.clone());
+                    let Some((incoming, address)) = self.slots.admit(incoming?) else { continue };
+                    let authenticated = authenticate(incoming, self.key.clone(), self.certified.clone());
                     let handshake = self.handshakes.spawn(async {
-                        timeout(GREETING_TIMEOUT, greeted).await.unwrap_or(Err(LinkError::TooSlow))
+                        timeout(GREETING_TIMEOUT, authenticated).await.unwrap_or(Err(LinkError::TooSlow))
                     });
-                    self.places.take(handshake.id(), address);
+                    self.slots.take(handshake.id(), address);
                 }
             }
         }
@@ -337,7 +337,7 @@ impl Acceptor {
 }
 
 /// Authenticates one incoming peer.
-async fn greet(
+async fn authenticate(
     incoming: Incoming,
     key: FormationKey,
     certified: Option<Arc<CertificateBundle>>,
@@ -356,7 +356,7 @@ async fn greet(
         return Err(LinkError::NotCertified { peer });
     }
     let mut dialect = Dialect::default();
-    let greeted = async {
+    let authenticated = async {
         let mute = || {
             let address = remote_address(&connection);
             let address = address.map_or_else(|| "nowhere".to_owned(), |found| found.to_string());
@@ -366,14 +366,14 @@ async fn greet(
             timeout(FIRST_WORD_TIMEOUT, connection.accept_bi()).await.map_err(|_| mute())??;
         dialect = match handshake::accept(&mut send, &mut receive, &key).await {
             Err(HandshakeError::Malformed { step: "preamble", .. }) => return Err(mute()),
-            spoken => spoken?,
+            result => result?,
         };
         // The stream can't already be closed, because nothing else holds this half.
         drop(send.finish());
         Ok(())
     };
-    let greeted = greeted.await;
-    Ok(match settle(connection, greeted) {
+    let authenticated = authenticated.await;
+    Ok(match close_on_error(connection, authenticated) {
         Ok(connection) => HandshakeOutcome::Member(connection, dialect),
         Err(error) => HandshakeOutcome::Failed(peer, error),
     })
@@ -387,13 +387,16 @@ fn sockets(bind: SocketAddr) -> Vec<SocketAddr> {
     let both: [IpAddr; 2] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
     // Every address family that the host has must be bound, or its devices would reach another
     // program on this port.
-    let is_there = |ip: &IpAddr| *ip == bind.ip() || UdpSocket::bind((*ip, 0)).is_ok();
-    both.into_iter().filter(is_there).map(|ip| SocketAddr::new(ip, bind.port())).collect()
+    let is_available = |ip: &IpAddr| *ip == bind.ip() || UdpSocket::bind((*ip, 0)).is_ok();
+    both.into_iter().filter(is_available).map(|ip| SocketAddr::new(ip, bind.port())).collect()
 }
 
 /// Returns the connection if the handshake succeeded, and closes it otherwise.
-fn settle(connection: Connection, greeted: Result<(), LinkError>) -> Result<Connection, LinkError> {
-    let Err(error) = greeted else {
+fn close_on_error(
+    connection: Connection,
+    authenticated: Result<(), LinkError>,
+) -> Result<Connection, LinkError> {
+    let Err(error) = authenticated else {
         connection.set_receive_window(CONNECTION_WINDOW_BYTES.into());
         return Ok(connection);
     };

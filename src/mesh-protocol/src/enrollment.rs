@@ -303,7 +303,7 @@ impl EnrollmentResponse {
         match &self.decision {
             Decision::Pending => encoded.extend_from_slice(&[0; 4]),
             Decision::Denied { reason } | Decision::Revoked { reason } => {
-                put_long(&mut encoded, cut(reason).as_bytes());
+                put_long(&mut encoded, truncate_reason(reason).as_bytes());
                 encoded.extend_from_slice(&[0; 2]);
             }
             Decision::Approved { certificate, formation_secret } => {
@@ -335,8 +335,8 @@ impl EnrollmentResponse {
         let decision = match status_byte {
             0 => Decision::Pending,
             1 => approved(certificate, secret)?,
-            2 => Decision::Denied { reason: cut(reason).to_owned() },
-            3 => Decision::Revoked { reason: cut(reason).to_owned() },
+            2 => Decision::Denied { reason: truncate_reason(reason).to_owned() },
+            3 => Decision::Revoked { reason: truncate_reason(reason).to_owned() },
             byte => return Err(EnrollmentError::UnknownStatus { byte }),
         };
         Ok(Self { decision, timestamp_ms })
@@ -396,7 +396,7 @@ fn put_long(output: &mut Vec<u8>, value: &[u8]) {
     output.extend_from_slice(value);
 }
 
-fn cut(reason: &str) -> &str {
+fn truncate_reason(reason: &str) -> &str {
     reason.split_at(reason.floor_char_boundary(REASON_BYTES_MAX)).0
 }
 

@@ -219,7 +219,7 @@ where
     W: AsyncWrite + Unpin,
     R: AsyncRead + Unpin,
 {
-    let dialect = hear_dialect(receive).await?;
+    let dialect = detect_dialect(receive).await?;
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce).map_err(HandshakeError::NoRandomness)?;
     let challenge = Challenge { formation_id: key.formation_id().to_owned(), nonce }.encode();
@@ -250,7 +250,7 @@ where
 
 /// Detects the dialect from the connector's preamble. Only a one-byte ID is ambiguous, because its length
 /// looks like the version. Devices that use the named dialect limit IDs to 222 bytes.
-async fn hear_dialect<R: AsyncRead + Unpin>(receive: &mut R) -> Result<Dialect, HandshakeError> {
+async fn detect_dialect<R: AsyncRead + Unpin>(receive: &mut R) -> Result<Dialect, HandshakeError> {
     let mut first = [0];
     read(receive, &mut first, "preamble").await?;
     if first == [PREAMBLE] {
@@ -307,7 +307,7 @@ async fn write<W: AsyncWrite + Unpin>(
         send.write_all(bytes).await?;
         send.flush().await
     };
-    settle(timeout(HANDSHAKE_STEP_TIMEOUT, written).await, step)
+    step_result(timeout(HANDSHAKE_STEP_TIMEOUT, written).await, step)
 }
 
 async fn read<R: AsyncRead + Unpin>(
@@ -316,10 +316,13 @@ async fn read<R: AsyncRead + Unpin>(
     step: &'static str,
 ) -> Result<(), HandshakeError> {
     let read = async { receive.read_exact(buffer).await.map(|_| ()) };
-    settle(timeout(HANDSHAKE_STEP_TIMEOUT, read).await, step)
+    step_result(timeout(HANDSHAKE_STEP_TIMEOUT, read).await, step)
 }
 
-fn settle<E>(outcome: Result<io::Result<()>, E>, step: &'static str) -> Result<(), HandshakeError> {
+fn step_result<E>(
+    outcome: Result<io::Result<()>, E>,
+    step: &'static str,
+) -> Result<(), HandshakeError> {
     match outcome {
         Err(_) => Err(HandshakeError::Timeout { step }),
         Ok(result) => result.map_err(|source| HandshakeError::Lost { step, source }),

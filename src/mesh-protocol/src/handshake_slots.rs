@@ -19,28 +19,28 @@ pub(crate) struct HandshakeSlots {
 }
 
 impl HandshakeSlots {
-    pub(crate) fn are_left(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         self.taken.len() < HANDSHAKES_MAX
     }
 
     /// Returns the connection and its address if the peer may start its handshake. Otherwise the peer is
     /// ignored or required to validate its address, and retries on its own for a while.
-    pub(crate) fn let_in(&self, incoming: Incoming) -> Option<(Incoming, IpAddr)> {
+    pub(crate) fn admit(&self, incoming: Incoming) -> Option<(Incoming, IpAddr)> {
         let address = match incoming.remote_addr() {
             IncomingAddr::Ip(address) => network(address.ip()),
             // There are neither relays nor other transports here.
             _ => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         };
-        let alike = self.taken.values().filter(|taken| **taken == address).count();
+        let from_address = self.taken.values().filter(|taken| **taken == address).count();
         // Once half of the slots are in use, a peer must first validate its address.
-        let is_crowded =
-            self.taken.len() >= HANDSHAKES_MAX / 2 || alike >= HANDSHAKES_PER_ADDRESS_MAX / 2;
+        let is_crowded = self.taken.len() >= HANDSHAKES_MAX / 2
+            || from_address >= HANDSHAKES_PER_ADDRESS_MAX / 2;
         if is_crowded && !incoming.remote_addr_validated() {
             // A retry fails only if the address is already validated.
             drop(incoming.retry());
             return None;
         }
-        if alike >= HANDSHAKES_PER_ADDRESS_MAX {
+        if from_address >= HANDSHAKES_PER_ADDRESS_MAX {
             incoming.ignore();
             return None;
         }

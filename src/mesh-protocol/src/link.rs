@@ -366,7 +366,7 @@ impl Inbound {
         let ended = self.read_frames(&mut stream.receive).await;
         if let Err(Ended::Malformed(error)) = ended {
             // Delivery fails only if the link's receiver was dropped.
-            drop(self.hand_on(LinkEvent::Malformed(error), None).await);
+            drop(self.forward(LinkEvent::Malformed(error), None).await);
         }
         let Stream { send, receive, permit } = stream;
         drop((send, receive, permit));
@@ -378,7 +378,7 @@ impl Inbound {
                 self.read_batch(receive, header.payload_bytes).await?;
             } else {
                 let (frame, large) = self.read_frame(receive, header).await?;
-                self.hand_on(LinkEvent::Frame(frame), large).await?;
+                self.forward(LinkEvent::Frame(frame), large).await?;
             }
         }
         Ok(())
@@ -413,7 +413,7 @@ impl Inbound {
                     1 => LinkEvent::Frame(frame),
                     _ => LinkEvent::Listed(frame),
                 };
-                self.hand_on(event, large).await?;
+                self.forward(event, large).await?;
             } else {
                 read_payload(receive, header, &self.limits).await?;
             }
@@ -437,7 +437,7 @@ impl Inbound {
         Ok((read_payload(receive, header, &self.limits).await?, large))
     }
 
-    async fn hand_on(
+    async fn forward(
         &self,
         event: LinkEvent,
         large: Option<OwnedSemaphorePermit>,

@@ -154,9 +154,9 @@ fn length(reader: &mut Reader<'_>, field: &'static str) -> Result<usize, Negentr
 
 fn put_varint(message: &mut Vec<u8>, number: usize) {
     let digits = (usize::BITS - number.leading_zeros()).div_ceil(7).max(1);
-    for place in (0..digits).rev() {
-        let digit = u8::try_from(number >> (7 * place) & 0x7f).expect("seven bits fit");
-        message.push(if place == 0 { digit } else { digit | 0x80 });
+    for position in (0..digits).rev() {
+        let digit = u8::try_from(number >> (7 * position) & 0x7f).expect("seven bits fit");
+        message.push(if position == 0 { digit } else { digit | 0x80 });
     }
 }
 
@@ -178,14 +178,14 @@ mod tests {
         let mut skipped_then_fingerprint = vec![0x61, 5, 1, 0xaa, 0, 0, 0, 1];
         skipped_then_fingerprint.extend([0; FINGERPRINT_BYTES]);
         assert_eq!(listed_ids(&skipped_then_fingerprint), Ok(vec![]));
-        let refused: [(&[u8], NegentropyError); 5] = [
+        let invalid: [(&[u8], NegentropyError); 5] = [
             (&[], NegentropyError::Truncated { field: "version" }),
             (&[0x62], NegentropyError::UnknownVersion { byte: 0x62 }),
             (&[0x61, 0, 0, 3], NegentropyError::UnknownMode { mode: 3 }),
             (&[0x61, 0, 0, 2, 0xc0, 0x80, 0x01], NegentropyError::TooManyIds),
             (&[0x61, 0, 0, 2, 1, 9], NegentropyError::Truncated { field: "id" }),
         ];
-        for (message, error) in refused {
+        for (message, error) in invalid {
             assert_eq!(listed_ids(message), Err(error), "{message:02x?}");
         }
         let endless = [vec![0x61], vec![0xff; 20]].concat();

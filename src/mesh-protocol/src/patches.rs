@@ -51,7 +51,9 @@ pub fn of_change(document: &Automerge, change: &Change, patches: &[Patch]) -> St
     let wrapped = json::wrapped_text(document);
     let conflicts = losers.iter().map(|loser| conflict(document, change, loser, wrapped.is_some()));
     if let Some(content) = &wrapped {
-        return array(std::iter::once(whole("put", Some(WRAPPING_KEY), content)).chain(conflicts));
+        return array(
+            std::iter::once(document_patch("put", Some(WRAPPING_KEY), content)).chain(conflicts),
+        );
     }
     let paths: BTreeSet<&[Prop]> = losers.iter().map(|loser| loser.path.as_slice()).collect();
     let is_superseded = |patch: &Patch| {
@@ -67,7 +69,7 @@ pub fn of_change(document: &Automerge, change: &Change, patches: &[Patch]) -> St
 /// Like [`of_whole`] for [`WRAPPING_KEY`], but takes JSON text so that numbers stay as written.
 #[must_use]
 pub fn of_wrapped_text(content: &str) -> String {
-    format!("[{}]", whole("put", Some(WRAPPING_KEY), content))
+    format!("[{}]", document_patch("put", Some(WRAPPING_KEY), content))
 }
 
 /// Returns patches that replace the whole document with the JSON text `content`, followed by the
@@ -80,11 +82,11 @@ pub fn replacing(content: &str, stored_in: Option<&str>, patches: &str) -> Strin
     };
     let patches: Vec<&RawValue> = serde_json::from_str(patches).unwrap_or_default();
     let conflicts = patches.into_iter().filter(is_conflict).map(|patch| patch.get().to_owned());
-    array(std::iter::once(whole("put", stored_in, content)).chain(conflicts))
+    array(std::iter::once(document_patch("put", stored_in, content)).chain(conflicts))
 }
 
 /// Returns a patch about the whole document. `action` and `stored_in` must need no escaping.
-pub(crate) fn whole(action: &str, stored_in: Option<&str>, content: &str) -> String {
+pub(crate) fn document_patch(action: &str, stored_in: Option<&str>, content: &str) -> String {
     let stored_in = stored_in.map(|field| format!(r#""stored_in":"{field}","#)).unwrap_or_default();
     format!(r#"{{"action":"{action}","path":[],{stored_in}"value":{content}}}"#)
 }
@@ -94,7 +96,7 @@ fn conflict(document: &Automerge, change: &Change, loser: &Loser<'_>, is_wrapped
         && matches!(loser.path.as_slice(), [Prop::Map(key)] if key == WRAPPING_KEY)
         && let Some(content) = loser.value.as_bytes().and_then(json::text_in)
     {
-        return whole("conflict", Some(WRAPPING_KEY), &content);
+        return document_patch("conflict", Some(WRAPPING_KEY), &content);
     }
     let path: Vec<Value> = loser.path.iter().map(prop_to_json).collect();
     let value = json::value_at(document, &loser.value, &loser.id, Some(&[change.hash()]));

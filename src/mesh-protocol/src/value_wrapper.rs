@@ -56,7 +56,7 @@ pub fn unwrap_patches(patches: &[u8]) -> Option<String> {
         let action =
             patch["action"].as_str().filter(|action| ["put", "conflict"].contains(action))?;
         let text = patch["value"].as_str().filter(|_| patch["path"] == Value::from([KEY]))?;
-        Some(patches::whole(action, Some(KEY), &json::text_in(text.as_bytes())?))
+        Some(patches::document_patch(action, Some(KEY), &json::text_in(text.as_bytes())?))
     };
     let rewrite = |patch: &RawValue| unwrapped(patch).unwrap_or_else(|| patch.get().to_owned());
     Some(patches::array(patches.into_iter().map(rewrite)))

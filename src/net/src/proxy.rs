@@ -9,7 +9,7 @@ use peat_gateway_cluster::saved_text::{trim, unquoted};
 use reqwest::{NoProxy, Proxy, Url};
 
 /// Every form of the local host that remains after URL normalization.
-const OWN: &str = "localhost,localhost.,127.0.0.0/8,0.0.0.0,::1,::,::ffff:7f00:0/104";
+const LOCAL_HOSTS: &str = "localhost,localhost.,127.0.0.0/8,0.0.0.0,::1,::,::ffff:7f00:0/104";
 
 /// A proxy URL is invalid. The message omits the URL, which may contain a password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -99,7 +99,7 @@ fn url(text: &str) -> Option<Url> {
 
 /// Returns the hosts that bypass the proxy, in the client's syntax.
 fn direct(list: &str) -> String {
-    OWN.to_owned() + &listed(list)
+    LOCAL_HOSTS.to_owned() + &listed(list)
 }
 
 /// Converts a host list to the client's syntax, with a comma before each entry.
@@ -143,10 +143,10 @@ mod tests {
     }
 
     /// Serves this response to every client, as either an origin server or a proxy.
-    async fn serve(answer: &'static str) -> SocketAddr {
+    async fn serve(response: &'static str) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let router = Router::new().fallback(move || std::future::ready(answer));
+        let router = Router::new().fallback(move || std::future::ready(response));
         tokio::spawn(async move { axum::serve(listener, router).await });
         address
     }
@@ -155,7 +155,7 @@ mod tests {
     async fn localhost_and_no_proxy_hosts_bypass_the_proxy() {
         drop(rustls::crypto::ring::default_provider().install_default());
         let (proxy, server) = (serve("by the proxy").await, serve("directly").await);
-        let ask = async |given: &[(&str, &str)], host: &str| {
+        let get = async |given: &[(&str, &str)], host: &str| {
             let mut client = reqwest::Client::builder().no_proxy();
             for name in ["gw.example", "a.gw.example", "gw.example.", "notgw.example"] {
                 client = client.resolve(name, server);
@@ -170,9 +170,9 @@ mod tests {
         let by = by.as_str();
         for name in ["http_proxy", "HTTP_PROXY", "all_proxy"] {
             for own in ["127.0.0.1", "localhost"] {
-                assert_eq!(ask(&[(name, by)], own).await, "directly", "{name}, {own}");
+                assert_eq!(get(&[(name, by)], own).await, "directly", "{name}, {own}");
             }
-            assert_eq!(ask(&[(name, by)], "gw.example").await, "by the proxy", "{name}");
+            assert_eq!(get(&[(name, by)], "gw.example").await, "by the proxy", "{name}");
         }
         for list in [
             "gw.example",
@@ -185,12 +185,12 @@ mod tests {
         ] {
             let given = [("http_proxy", by), ("no_proxy", list)];
             for host in ["gw.example", "a.gw.example", "gw.example."] {
-                assert_eq!(ask(&given, host).await, "directly", "{list}, {host}");
+                assert_eq!(get(&given, host).await, "directly", "{list}, {host}");
             }
             let other = if list == "*" { "directly" } else { "by the proxy" };
-            assert_eq!(ask(&given, "notgw.example").await, other, "{list}");
+            assert_eq!(get(&given, "notgw.example").await, other, "{list}");
         }
-        assert_eq!(ask(&[("http_proxy", "")], "gw.example").await, "directly");
+        assert_eq!(get(&[("http_proxy", "")], "gw.example").await, "directly");
     }
 
     #[test]
@@ -209,8 +209,8 @@ mod tests {
 
     #[test]
     fn invalid_proxy_url_is_rejected_without_revealing_it() {
-        let refused =
+        let error =
             read(&variables(&[("https_proxy", "http://user:canary@:0")])).unwrap_err().to_string();
-        assert!(refused.contains("https_proxy") && !refused.contains("canary"), "{refused}");
+        assert!(error.contains("https_proxy") && !error.contains("canary"), "{error}");
     }
 }

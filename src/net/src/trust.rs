@@ -24,10 +24,10 @@ pub fn pinned(chain: Vec<CertificateDer<'static>>) -> ClientConfig {
     build(Some(chain), false)
 }
 
-fn build(given: Option<Vec<CertificateDer<'static>>>, by_name: bool) -> ClientConfig {
+fn build(given: Option<Vec<CertificateDer<'static>>>, verifies_name: bool) -> ClientConfig {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier =
-        Verifier { provider: provider.clone(), given, by_name, authorities: OnceLock::new() };
+        Verifier { provider: provider.clone(), given, verifies_name, authorities: OnceLock::new() };
     let mut settings = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("this provider supports the default versions")
@@ -44,7 +44,7 @@ struct Verifier {
     provider: Arc<CryptoProvider>,
     given: Option<Vec<CertificateDer<'static>>>,
     /// Whether to verify the hostname and CA chain. If `false`, only the given certificates are trusted.
-    by_name: bool,
+    verifies_name: bool,
     /// Loaded on the first handshake, because a client without TLS needs no CAs and minimal images have none.
     authorities: OnceLock<Result<Arc<WebPkiServerVerifier>, String>>,
 }
@@ -79,33 +79,41 @@ impl Verifier {
     /// Whether the server presented one of the given certificates, and it is within its validity period and
     /// matches the hostname. `openssl req -x509` creates certificates that are both a CA and a server
     /// certificate, which standard verification rejects.
-    fn is_given(&self, shown: &CertificateDer<'_>, name: &ServerName<'_>, now: UnixTime) -> bool {
-        let given = self.given.iter().flatten().any(|given| given == shown);
+    fn is_given(
+        &self,
+        presented: &CertificateDer<'_>,
+        name: &ServerName<'_>,
+        now: UnixTime,
+    ) -> bool {
+        let given = self.given.iter().flatten().any(|given| given == presented);
         let now = UNIX_EPOCH + Duration::from_secs(now.as_secs());
-        let named = ParsedCertificate::try_from(shown)
+        let named = ParsedCertificate::try_from(presented)
             .and_then(|certificate| verify_server_name(&certificate, name));
-        given && named.is_ok() && pem::validity_period(shown).is_ok_and(|time| time.contains(&now))
+        given
+            && named.is_ok()
+            && pem::validity_period(presented).is_ok_and(|time| time.contains(&now))
     }
 }
 
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        shown: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
+        presented: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if !self.by_name {
-            let is_pinned = self.given.iter().flatten().any(|given| given == shown);
+        if !self.verifies_name {
+            let is_pinned = self.given.iter().flatten().any(|given| given == presented);
             let other =
                 || Error::General("the node's certificate does not match PEAT_TLS_CERT".into());
             return is_pinned.then(ServerCertVerified::assertion).ok_or_else(other);
         }
-        let verified = self.authorities()?.verify_server_cert(shown, between, name, ocsp, now);
+        let verified =
+            self.authorities()?.verify_server_cert(presented, intermediates, name, ocsp, now);
         match verified {
-            Err(_) if self.is_given(shown, name, now) => Ok(ServerCertVerified::assertion()),
+            Err(_) if self.is_given(presented, name, now) => Ok(ServerCertVerified::assertion()),
             verified => verified,
         }
     }
@@ -113,21 +121,21 @@ impl ServerCertVerifier for Verifier {
     fn verify_tls12_signature(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, shown, signed, algorithms)
+        verify_tls12_signature(message, presented, signed, algorithms)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, shown, signed, algorithms)
+        verify_tls13_signature(message, presented, signed, algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -144,33 +152,34 @@ mod tests {
     use super::*;
 
     /// Returns a self-signed CA certificate, like the output of `openssl req -x509`.
-    fn usual(name: &str, until_year: i32) -> CertificateDer<'static> {
+    fn self_signed(name: &str, until_year: i32) -> CertificateDer<'static> {
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.not_after = rcgen::date_time_ymd(until_year, 1, 1);
         params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone()
     }
 
-    fn believed(
+    fn verify(
         given: Option<Vec<CertificateDer<'static>>>,
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
     ) -> Result<(), Error> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier = Verifier { provider, given, by_name: true, authorities: OnceLock::new() };
+        let verifier =
+            Verifier { provider, given, verifies_name: true, authorities: OnceLock::new() };
         let name = ServerName::try_from("gw.example").unwrap();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let now = UnixTime::since_unix_epoch(Duration::from_secs(now.as_secs()));
-        verifier.verify_server_cert(shown, &[], &name, &[], now).map(drop)
+        verifier.verify_server_cert(presented, &[], &name, &[], now).map(drop)
     }
 
     #[test]
     fn self_signed_ca_certificate_is_trusted_if_configured() {
-        let own = usual("gw.example", 2100);
-        assert_eq!(believed(Some(vec![own.clone()]), &own), Ok(()));
-        let (other, elsewhere) = (usual("gw.example", 2100), usual("else.where", 2100));
-        assert!(believed(Some(vec![own.clone()]), &other).is_err());
-        assert!(believed(Some(vec![elsewhere.clone()]), &elsewhere).is_err());
-        let expired = usual("gw.example", 2001);
-        assert!(believed(Some(vec![expired.clone()]), &expired).is_err());
+        let own = self_signed("gw.example", 2100);
+        assert_eq!(verify(Some(vec![own.clone()]), &own), Ok(()));
+        let (other, elsewhere) = (self_signed("gw.example", 2100), self_signed("else.where", 2100));
+        assert!(verify(Some(vec![own.clone()]), &other).is_err());
+        assert!(verify(Some(vec![elsewhere.clone()]), &elsewhere).is_err());
+        let expired = self_signed("gw.example", 2001);
+        assert!(verify(Some(vec![expired.clone()]), &expired).is_err());
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Returns the value wrapped in the characters that env files, editors and terminals add.
-fn around(value: &str) -> Vec<String> {
+fn padded(value: &str) -> Vec<String> {
     vec![
         format!("{value}\r"),
         format!(" {value}\n"),
@@ -13,8 +13,8 @@ fn around(value: &str) -> Vec<String> {
     ]
 }
 
-fn refused(planted: &FakeEnvironment, expected: &[&str]) {
-    let problems = planted.problems();
+fn assert_rejected(environment: &FakeEnvironment, expected: &[&str]) {
+    let problems = environment.problems();
     for part in expected {
         assert!(problems.contains(part), "{part} in {problems}");
     }
@@ -29,10 +29,11 @@ fn former_names_of_settings_keep_working() {
             .variable("PEAT_CONFIG", "/c")
             .file("/c", &format!("[cluster]\n{key} = 8"))
     };
-    for planted in [former(), in_file("writes_under_way_max"), in_file("writes_in_flight_max")] {
-        assert_eq!(planted.load().unwrap().cluster.writes_under_way_max, 8);
+    for environment in [former(), in_file("writes_under_way_max"), in_file("writes_in_flight_max")]
+    {
+        assert_eq!(environment.load().unwrap().cluster.writes_under_way_max, 8);
     }
-    refused(&former().variable("PEAT_WRITES_IN_FLIGHT_MAX", "9"), &["are both set"]);
+    assert_rejected(&former().variable("PEAT_WRITES_IN_FLIGHT_MAX", "9"), &["are both set"]);
 }
 
 #[test]
@@ -46,18 +47,18 @@ fn whitespace_quotes_and_bom_around_a_value_are_ignored() {
         ("PEAT_NODE_NAME", "node-7"),
         ("PEAT_TRUSTED_PROXIES", "10.0.0.0/8,192.0.2.7"),
     ] {
-        let shown = |value: &str| {
+        let debug = |value: &str| {
             let loaded = FakeEnvironment::default().variable(name, value).load();
             format!("{:?}", loaded.unwrap_or_else(|problems| panic!("{value:?}: {problems}")))
         };
-        let clean = shown(value);
+        let clean = debug(value);
         assert_ne!(
             clean,
             format!("{:?}", FakeEnvironment::default().load().unwrap()),
             "{name} has no effect"
         );
-        for written in around(value) {
-            assert_eq!(shown(&written), clean, "{name}={written:?}");
+        for written in padded(value) {
+            assert_eq!(debug(&written), clean, "{name}={written:?}");
         }
     }
 }
@@ -85,28 +86,37 @@ fn secret_is_the_same_from_file_and_variable_and_quotes_are_rejected() {
         (format!("PEAT_ADMIN_TOKEN={secret}"), "env file"),
         (format!("{secret}-\u{e4}"), "not valid in an HTTP header"),
     ] {
-        refused(&FakeEnvironment::default().variable("PEAT_ADMIN_TOKEN", &written), &[reason]);
+        assert_rejected(
+            &FakeEnvironment::default().variable("PEAT_ADMIN_TOKEN", &written),
+            &[reason],
+        );
         let file =
             FakeEnvironment::default().file("/t", &written).variable("PEAT_ADMIN_TOKEN_FILE", "/t");
-        refused(&file, &["gateway.admin_token", reason]);
+        assert_rejected(&file, &["gateway.admin_token", reason]);
     }
-    refused(&FakeEnvironment::default().variable("PEAT_KEK", "'canary'"), &["PEAT_KEK", "quotes"]);
+    assert_rejected(
+        &FakeEnvironment::default().variable("PEAT_KEK", "'canary'"),
+        &["PEAT_KEK", "quotes"],
+    );
 }
 
 #[test]
 fn path_that_needs_shell_expansion_is_rejected_from_every_source() {
     let reason = &["which are not expanded"];
     for path in ["~/data", "$HOME/data"] {
-        refused(&FakeEnvironment::default().variable("PEAT_GATEWAY_DATA_DIR", path), reason);
+        assert_rejected(
+            &FakeEnvironment::default().variable("PEAT_GATEWAY_DATA_DIR", path),
+            reason,
+        );
         let text = format!("[gateway]\ndata_dir = \"{path}\"");
-        refused(
+        assert_rejected(
             &FakeEnvironment::default().file("/f", &text).variable("PEAT_CONFIG", "/f"),
             reason,
         );
         let problems = FakeEnvironment::default().load_with(&flags(&[("gateway.data_dir", path)]));
         assert!(problems.unwrap_err().to_string().contains(reason[0]));
-        refused(&FakeEnvironment::default().variable("PEAT_KEK_FILE", path), reason);
-        refused(&FakeEnvironment::default().variable("PEAT_CONFIG", path), reason);
+        assert_rejected(&FakeEnvironment::default().variable("PEAT_KEK_FILE", path), reason);
+        assert_rejected(&FakeEnvironment::default().variable("PEAT_CONFIG", path), reason);
     }
 }
 
@@ -116,26 +126,26 @@ fn lists_accept_common_separators_but_no_empty_item() {
     for list in ["::1,::2,::3", "::1;::2; ::3", "::1 ::2\n::3", "\"::1\", \"::2\", \"::3\""] {
         assert_eq!(with(list).load().unwrap().gateway.trusted_proxies.len(), 3, "{list}");
     }
-    refused(&with("::1,,::3"), &["empty item"]);
+    assert_rejected(&with("::1,,::3"), &["empty item"]);
 }
 
 #[test]
 fn peer_addresses_are_host_and_port_and_nothing_more() {
     for address in ["https://gw-2:7001", "gw-2", "gw-2:", "::1:7001", "gw-2:7001/"] {
         let list = format!("127.0.0.1:7001,{address}");
-        refused(&member().variable("PEAT_INITIAL_PEERS", &list), &["is not host:port"]);
+        assert_rejected(&member().variable("PEAT_INITIAL_PEERS", &list), &["is not host:port"]);
     }
     let list = "127.0.0.1:7001,gw-2.example:7001,[fe80::1%eth0]:7001";
     assert!(member().variable("PEAT_INITIAL_PEERS", list).load().is_ok());
     let capitals = member()
         .variable("PEAT_PEER_ADDRESS", "GW-1:7001")
         .variable("PEAT_INITIAL_PEERS", "gw-1:7001,gw-2:7001");
-    refused(&capitals, &["it is listed as gw-1:7001"]);
+    assert_rejected(&capitals, &["it is listed as gw-1:7001"]);
 }
 
 #[test]
 fn lowercase_variable_is_rejected() {
-    refused(
+    assert_rejected(
         &FakeEnvironment::default().variable("peat_log", "debug"),
         &["must be uppercase: PEAT_LOG"],
     );
@@ -147,7 +157,7 @@ fn backup_dir_inside_the_data_directory_is_detected_in_any_spelling() {
     let inside = FakeEnvironment::default()
         .variable("PEAT_GATEWAY_DATA_DIR", "./data/")
         .variable("PEAT_BACKUP_DIR", "data/backups");
-    refused(&inside, &["would be lost with it"]);
+    assert_rejected(&inside, &["would be lost with it"]);
 }
 
 #[test]
@@ -157,13 +167,13 @@ fn vault_names_are_accepted_as_the_vault_cli_prints_them() {
     assert!(with("PEAT_VAULT_MOUNT", "transit/").load().is_ok());
     assert!(with("PEAT_VAULT_ADDR", "HTTPS://vault.example:8200/").load().is_ok());
     let key = with("PEAT_VAULT_TRANSIT_KEY", "transit/keys/peat");
-    refused(&key, &["set the mount path in vault_mount"]);
-    refused(&with("PEAT_VAULT_TOKEN", "canary\ncanary"), &["multiple lines"]);
+    assert_rejected(&key, &["set the mount path in vault_mount"]);
+    assert_rejected(&with("PEAT_VAULT_TOKEN", "canary\ncanary"), &["multiple lines"]);
 }
 
 #[test]
 fn initial_peers_are_ignored_by_a_node_that_has_data() {
     let moved = || member().variable("PEAT_PEER_BIND", "127.0.0.1:7009");
-    refused(&moved(), &["own address 127.0.0.1:7009 is missing"]);
+    assert_rejected(&moved(), &["own address 127.0.0.1:7009 is missing"]);
     assert!(moved().file("./data/CURRENT", "").load().is_ok());
 }

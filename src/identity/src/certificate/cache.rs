@@ -7,7 +7,7 @@ use lru::LruCache;
 use tokio::sync::OnceCell;
 
 /// Minimum delay before retrying a source, so that a disconnected site doesn't hit a timeout on every request.
-const RETRY_PAUSE_MS: u64 = 30_000;
+const RETRY_DELAY_MS: u64 = 30_000;
 /// Maximum clock skew between a source and the gateway.
 const CLOCK_SKEW_MS: u64 = 5 * 60_000;
 /// How long a response without `nextUpdate` is valid.
@@ -27,7 +27,7 @@ impl<T> DatedResponse<T> {
         Self { value, this_update_ms, next_update_ms }
     }
 
-    pub(super) fn counts_at(&self, now_ms: u64, grace_ms: u64) -> bool {
+    pub(super) fn is_valid_at(&self, now_ms: u64, grace_ms: u64) -> bool {
         !self.is_ahead_of(now_ms)
             && now_ms < self.next_update_ms.saturating_add(grace_ms.max(CLOCK_SKEW_MS))
     }
@@ -40,9 +40,9 @@ impl<T> DatedResponse<T> {
 /// The cached state of one source.
 pub(super) struct CachedResult<T> {
     /// The newest response ever received from the source.
-    pub(super) answer: Option<DatedResponse<T>>,
+    pub(super) response: Option<DatedResponse<T>>,
     /// Why the last request failed, if it did.
-    pub(super) trouble: Option<String>,
+    pub(super) error: Option<String>,
 }
 
 pub(super) struct Cache<T> {
@@ -54,25 +54,25 @@ pub(super) struct Cache<T> {
 
 #[derive(Clone)]
 struct Slot<T> {
-    asked_at_ms: u64,
+    requested_at_ms: u64,
     /// Callers that arrive while a request is in flight share its result.
     request: Arc<OnceCell<Result<DatedResponse<T>, String>>>,
-    earlier: Option<DatedResponse<T>>,
+    previous: Option<DatedResponse<T>>,
 }
 
 impl<T: Clone> Slot<T> {
     /// An old response that is replayed over plain HTTP must not replace a newer one.
     fn newest(&self) -> Option<DatedResponse<T>> {
         let last = self.request.get().and_then(|result| result.as_ref().ok());
-        self.earlier.iter().chain(last).max_by_key(|answer| answer.this_update_ms).cloned()
+        self.previous.iter().chain(last).max_by_key(|response| response.this_update_ms).cloned()
     }
 
     fn is_due(&self, now_ms: u64, refresh_ms: u64) -> bool {
-        let age_ms = now_ms.abs_diff(self.asked_at_ms);
+        let age_ms = now_ms.abs_diff(self.requested_at_ms);
         match self.request.get() {
             None => false,
-            Some(Ok(answer)) if now_ms < answer.next_update_ms => age_ms >= refresh_ms,
-            Some(_) => age_ms >= RETRY_PAUSE_MS,
+            Some(Ok(response)) if now_ms < response.next_update_ms => age_ms >= refresh_ms,
+            Some(_) => age_ms >= RETRY_DELAY_MS,
         }
     }
 }
@@ -82,32 +82,32 @@ impl<T: Clone> Cache<T> {
         Self { slots: Mutex::new(LruCache::sparse(slots_max)), refresh_ms }
     }
 
-    /// Returns the cached response for `key`. Runs `ask` first if the entry is due for a refresh.
+    /// Returns the cached response for `key`. Runs `fetch` first if the entry is due for a refresh.
     pub(super) async fn get(
         &self,
         key: String,
         now_ms: u64,
-        ask: impl Future<Output = Result<DatedResponse<T>, String>>,
+        fetch: impl Future<Output = Result<DatedResponse<T>, String>>,
     ) -> CachedResult<T> {
         let slot = self.slot(key, now_ms);
         let checked = async {
-            let answer = ask.await?;
-            if answer.is_ahead_of(now_ms) {
+            let response = fetch.await?;
+            if response.is_ahead_of(now_ms) {
                 return Err("the response is dated in the future: check the clocks".to_owned());
             }
-            Ok(answer)
+            Ok(response)
         };
-        let trouble = slot.request.get_or_init(|| checked).await.as_ref().err().cloned();
-        CachedResult { answer: slot.newest(), trouble }
+        let error = slot.request.get_or_init(|| checked).await.as_ref().err().cloned();
+        CachedResult { response: slot.newest(), error }
     }
 
     fn slot(&self, key: String, now_ms: u64) -> Slot<T> {
         let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
-        let earlier = match slots.peek(&key) {
+        let previous = match slots.peek(&key) {
             Some(slot) if !slot.is_due(now_ms, self.refresh_ms) => return slot.clone(),
             due => due.and_then(Slot::newest),
         };
-        let slot = Slot { asked_at_ms: now_ms, request: Arc::default(), earlier };
+        let slot = Slot { requested_at_ms: now_ms, request: Arc::default(), previous };
         slots.put(key, slot.clone());
         slot
     }

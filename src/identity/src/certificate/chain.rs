@@ -12,7 +12,7 @@ use super::Settings;
 use super::x509::{ParsedCertificate, algorithms, read_pem};
 
 /// Maximum number of certificates that a client may present. A longer chain is rejected.
-const SHOWN_MAX: usize = 8;
+const PRESENTED_MAX: usize = 8;
 const ANY_POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32.0");
 
 pub(super) struct TrustStore {
@@ -56,18 +56,19 @@ impl TrustStore {
     /// Returns the leaf certificate, the intermediates and the trusted CA, each signed by the next.
     pub(super) fn path(
         &self,
-        shown: &[CertificateDer<'static>],
+        presented: &[CertificateDer<'static>],
         now_ms: u64,
     ) -> Result<Vec<ParsedCertificate>, String> {
-        let (holder, sent) = shown
-            .split_first()
-            .filter(|_| shown.len() <= SHOWN_MAX)
-            .ok_or_else(|| format!("a chain must have 1 to {SHOWN_MAX} certificates"))?;
+        let (holder, sent) =
+            presented
+                .split_first()
+                .filter(|_| presented.len() <= PRESENTED_MAX)
+                .ok_or_else(|| format!("a chain must have 1 to {PRESENTED_MAX} certificates"))?;
         let mut path = vec![ParsedCertificate::new(holder)?];
         let known = self.intermediates.iter().map(|intermediate| &intermediate.der);
         let candidates: Vec<_> = known.chain(sent).cloned().collect();
         let now = UnixTime::since_unix_epoch(Duration::from_millis(now_ms));
-        let holder = EndEntityCert::try_from(holder).map_err(in_words)?;
+        let holder = EndEntityCert::try_from(holder).map_err(describe)?;
         let verified = holder
             .verify_for_usage(
                 algorithms().all,
@@ -78,7 +79,7 @@ impl TrustStore {
                 None,
                 None,
             )
-            .map_err(in_words)?;
+            .map_err(describe)?;
         for intermediate in verified.intermediate_certificates() {
             path.push(ParsedCertificate::new(&intermediate.der())?);
         }
@@ -111,10 +112,10 @@ impl TrustStore {
             return Err(format!("it lacks the purpose (extended key usage) {missing}"));
         }
         let holds = |policy: &ObjectIdentifier| {
-            let passes_on = |issuer: &ParsedCertificate| {
+            let permits_policy = |issuer: &ParsedCertificate| {
                 issuer.policies().iter().any(|own| own == policy || *own == ANY_POLICY)
             };
-            holder.policies().contains(policy) && intermediates.iter().all(passes_on)
+            holder.policies().contains(policy) && intermediates.iter().all(permits_policy)
         };
         if !self.policies.is_empty() && !self.policies.iter().any(holds) {
             return Err(
@@ -147,7 +148,7 @@ fn identifiers(setting: &str, texts: &[String]) -> Result<Vec<ObjectIdentifier>,
     texts.iter().map(read).collect()
 }
 
-fn in_words(error: webpki::Error) -> String {
+fn describe(error: webpki::Error) -> String {
     use webpki::Error::{
         CaUsedAsEndEntity, CertExpired, CertNotValidYet, InvalidSignatureForPublicKey,
         RequiredEkuNotFoundContext, UnknownIssuer,

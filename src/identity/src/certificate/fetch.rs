@@ -19,13 +19,9 @@ pub(super) fn is_plain_url(url: &str) -> bool {
         .is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.password().is_none())
 }
 
-pub(super) async fn ocsp(
-    fetcher: &Fetcher,
-    url: &str,
-    question: Vec<u8>,
-) -> Result<Vec<u8>, String> {
+pub(super) async fn ocsp(fetcher: &Fetcher, url: &str, der: Vec<u8>) -> Result<Vec<u8>, String> {
     let request = fetcher.post(url).header(CONTENT_TYPE, "application/ocsp-request");
-    body(fetcher, request.body(question).timeout(OCSP_TIMEOUT), OCSP_BYTES_MAX).await
+    body(fetcher, request.body(der).timeout(OCSP_TIMEOUT), OCSP_BYTES_MAX).await
 }
 
 pub(super) async fn list(fetcher: &Fetcher, url: &str) -> Result<Vec<u8>, String> {

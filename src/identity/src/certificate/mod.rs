@@ -58,19 +58,19 @@ impl Checker {
         chain: &[CertificateDer<'static>],
         now_ms: u64,
     ) -> Result<Identity, Error> {
-        let (trust, shown) = (self.trust.clone(), chain.to_vec());
-        let path = tokio::task::spawn_blocking(move || trust.path(&shown, now_ms))
+        let (trust, presented) = (self.trust.clone(), chain.to_vec());
+        let path = tokio::task::spawn_blocking(move || trust.path(&presented, now_ms))
             .await
             .map_err(|error| {
                 Error::Unavailable(format!("failed to verify the certificate: {error}"))
             })?
-            .map_err(refused)?;
+            .map_err(rejected)?;
         let holder = &path[0];
         let claims = names::claims(holder);
-        let (subject, name) = names::person(&claims, &self.settings).map_err(refused)?;
+        let (subject, name) = names::holder_name(&claims, &self.settings).map_err(rejected)?;
         self.sources.check_path(&path, now_ms).await?;
         // ECDSA signatures are malleable, so the signature is excluded from the hash.
-        let signed = x509::Signed::parse(&holder.der).map_err(refused)?;
+        let signed = x509::Signed::parse(&holder.der).map_err(rejected)?;
         Ok(Identity {
             subject,
             name,
@@ -103,13 +103,13 @@ impl Checker {
 /// # Errors
 /// [`Error::Refused`] if there is no certificate, or a malformed one.
 pub fn read_chain(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let chain = x509::read_pem(pem, "CERTIFICATE").map_err(refused)?;
+    let chain = x509::read_pem(pem, "CERTIFICATE").map_err(rejected)?;
     if chain.is_empty() {
-        return Err(refused("it is empty"));
+        return Err(rejected("it is empty"));
     }
     Ok(chain)
 }
 
-fn refused(why: impl std::fmt::Display) -> Error {
+fn rejected(why: impl std::fmt::Display) -> Error {
     Error::Refused(format!("the certificate was rejected: {why}"))
 }

@@ -57,7 +57,10 @@ pub(super) fn units(holder: &ParsedCertificate) -> Vec<String> {
 }
 
 /// Returns the value of the field that identifies the holder, and the name that the settings map it to.
-pub(super) fn person(claims: &Claims, settings: &Settings) -> Result<(String, String), String> {
+pub(super) fn holder_name(
+    claims: &Claims,
+    settings: &Settings,
+) -> Result<(String, String), String> {
     let field = match settings.name_from {
         NameFrom::Email => "email",
         NameFrom::Upn => "upn",

@@ -28,8 +28,8 @@ pub(super) fn responder_of(certificate: &ParsedCertificate) -> Option<String> {
     let access = certificate.extension::<AuthorityInfoAccessSyntax>()?.0;
     access
         .iter()
-        .filter(|way| way.access_method == ID_AD_OCSP)
-        .find_map(|way| http_url(&way.access_location))
+        .filter(|description| description.access_method == ID_AD_OCSP)
+        .find_map(|description| http_url(&description.access_location))
 }
 
 /// Requests a certificate's status, and verifies that the issuer or its delegate signed the response.
@@ -40,13 +40,13 @@ pub(super) async fn status(
     issuer: &ParsedCertificate,
     now_ms: u64,
 ) -> Result<DatedResponse<CertStatus>, String> {
-    let (id, response) = ask(fetcher, url, certificate, issuer).await?;
+    let (id, response) = send_request(fetcher, url, certificate, issuer).await?;
     let Some(bytes) = response.response_bytes else {
         return Err(format!("the responder returned {:?}", response.response_status));
     };
     let signed = bytes.response.as_bytes();
-    let answer = BasicOcspResponse::from_der(signed).map_err(not_ocsp)?;
-    let enclosed = answer.certs.iter().flatten().take(SIGNERS_MAX);
+    let basic = BasicOcspResponse::from_der(signed).map_err(not_ocsp)?;
+    let enclosed = basic.certs.iter().flatten().take(SIGNERS_MAX);
     let mut delegates = enclosed
         .filter_map(|signer| ParsedCertificate::new(&signer.to_der().ok()?).ok())
         .filter(|signer| {
@@ -58,10 +58,11 @@ pub(super) async fn status(
         return Err("the response is signed neither by the issuer nor by a responder that the issuer authorized".to_owned());
     }
     // Responders differ in how they encode the hash algorithm's parameters.
-    let is_asked = |other: &CertId| {
+    let is_requested = |other: &CertId| {
         id == CertId { hash_algorithm: id.hash_algorithm.clone(), ..other.clone() }
     };
-    let single = answer.tbs_response_data.responses.iter().find(|single| is_asked(&single.cert_id));
+    let single =
+        basic.tbs_response_data.responses.iter().find(|single| is_requested(&single.cert_id));
     let single = single.ok_or("the response is for another certificate")?;
     let time_ms = |time: OcspGeneralizedTime| millis(time.0.to_unix_duration());
     Ok(DatedResponse::new(
@@ -72,19 +73,19 @@ pub(super) async fn status(
 }
 
 /// Sends an OCSP request. Returns the certificate ID used in the request, and the unverified response.
-pub(super) async fn ask(
+pub(super) async fn send_request(
     fetcher: &Fetcher,
     url: &str,
     certificate: &ParsedCertificate,
     issuer: &ParsedCertificate,
 ) -> Result<(CertId, OcspResponse), String> {
-    let (id, question) = question(certificate, issuer)
+    let (id, request) = encode_request(certificate, issuer)
         .map_err(|error| format!("failed to encode the OCSP request: {error}"))?;
-    let body = fetch::ocsp(fetcher, url, question).await?;
+    let body = fetch::ocsp(fetcher, url, request).await?;
     Ok((id, OcspResponse::from_der(&body).map_err(not_ocsp)?))
 }
 
-fn question(
+fn encode_request(
     certificate: &ParsedCertificate,
     issuer: &ParsedCertificate,
 ) -> der::Result<(CertId, Vec<u8>)> {

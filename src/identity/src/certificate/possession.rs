@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, SignatureScheme};
 
-use super::refused;
+use super::rejected;
 use super::x509::{ParsedCertificate, algorithms};
 use crate::Error;
 
@@ -22,14 +22,14 @@ pub fn check_possession(
     statement: &str,
     signature: &[u8],
 ) -> Result<(), Error> {
-    if ParsedCertificate::new(certificate).map_err(refused)?.verifies(
+    if ParsedCertificate::new(certificate).map_err(rejected)?.verifies(
         None,
         statement.as_bytes(),
         signature,
     ) {
         return Ok(());
     }
-    Err(refused(format!("its key didn't sign the text '{statement}' (no trailing newline)")))
+    Err(rejected(format!("its key didn't sign the text '{statement}' (no trailing newline)")))
 }
 
 /// Signs `statement` as [`check_possession`] expects.

@@ -16,12 +16,12 @@ use x509_ocsp::CertStatus;
 use super::cache::{Cache, CachedResult, DatedResponse};
 use super::crl::{self, Crl};
 use super::x509::{ParsedCertificate, read_pem};
-use super::{Revocation, Settings, fetch, ocsp, refused};
+use super::{Revocation, Settings, fetch, ocsp, rejected};
 use crate::{Error, Fetcher, Finding};
 
 /// How long an OCSP response is cached before the responder is queried again.
 const OCSP_REFRESH_MS: u64 = 5 * 60_000;
-const OCSP_ANSWERS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
+const OCSP_RESPONSES_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
 /// How long a CRL is cached before it is fetched again.
 const LIST_REFRESH_MS: u64 = 3_600_000;
 const LISTS_MAX: NonZeroUsize = NonZeroUsize::new(32).expect("not zero");
@@ -36,7 +36,7 @@ pub(super) struct Sources {
     stored_lists: Vec<DatedResponse<Arc<Crl>>>,
     issuers: Vec<ParsedCertificate>,
     fetcher: Fetcher,
-    answers: Cache<CertStatus>,
+    ocsp_responses: Cache<CertStatus>,
     lists: Cache<Arc<Crl>>,
 }
 
@@ -47,32 +47,32 @@ struct Search<'a> {
     now_ms: u64,
     grace_ms: u64,
     /// Whether a response that is still valid reports the certificate as good.
-    is_vouched_for: bool,
-    troubles: Vec<String>,
+    is_confirmed_good: bool,
+    errors: Vec<String>,
 }
 
 impl Search<'_> {
     /// Records a source's result, and returns whether it is conclusive.
-    fn hear<T>(
+    fn record<T>(
         &mut self,
         source: &str,
-        known: CachedResult<T>,
+        cached: CachedResult<T>,
         revokes: impl Fn(&T) -> Option<bool>,
     ) -> Result<bool, Error> {
         let mut why = "it doesn't cover this certificate";
-        if let Some(answer) = &known.answer
-            && let Some(is_revoked) = revokes(&answer.value)
+        if let Some(response) = &cached.response
+            && let Some(is_revoked) = revokes(&response.value)
         {
             if is_revoked {
-                return Err(refused(format!("{} is revoked", self.certificate.fields.subject)));
+                return Err(rejected(format!("{} is revoked", self.certificate.fields.subject)));
             }
-            self.is_vouched_for |= answer.counts_at(self.now_ms, self.grace_ms);
-            if known.trouble.is_none() && answer.counts_at(self.now_ms, 0) {
+            self.is_confirmed_good |= response.is_valid_at(self.now_ms, self.grace_ms);
+            if cached.error.is_none() && response.is_valid_at(self.now_ms, 0) {
                 return Ok(true);
             }
             why = "it is out of date";
         }
-        self.troubles.push(format!("{source}: {}", known.trouble.as_deref().unwrap_or(why)));
+        self.errors.push(format!("{source}: {}", cached.error.as_deref().unwrap_or(why)));
         Ok(false)
     }
 }
@@ -107,7 +107,7 @@ impl Sources {
             stored_lists,
             issuers,
             fetcher,
-            answers: Cache::new(OCSP_ANSWERS_MAX, OCSP_REFRESH_MS),
+            ocsp_responses: Cache::new(OCSP_RESPONSES_MAX, OCSP_REFRESH_MS),
             lists: Cache::new(LISTS_MAX, LIST_REFRESH_MS),
         })
     }
@@ -130,7 +130,7 @@ impl Sources {
                 .filter(|_| is_holder)
                 .or_else(|| ocsp::responder_of(certificate));
             // Offline root CAs often publish no revocation information for their intermediates.
-            let needs_answer =
+            let needs_status =
                 is_holder || responder.is_some() || !crl::urls_of(certificate).is_empty();
             let grace_ms = self.grace_ms;
             let mut search = Search {
@@ -138,12 +138,12 @@ impl Sources {
                 issuer,
                 now_ms,
                 grace_ms,
-                is_vouched_for: false,
-                troubles: Vec::new(),
+                is_confirmed_good: false,
+                errors: Vec::new(),
             };
             Box::pin(self.search(&mut search, responder, &path[1..])).await?;
-            if needs_answer && !search.is_vouched_for {
-                self.without_answer(&search)?;
+            if needs_status && !search.is_confirmed_good {
+                self.handle_unknown_status(&search)?;
             }
         }
         Ok(())
@@ -158,49 +158,50 @@ impl Sources {
         let Search { certificate, issuer, now_ms, .. } = *search;
         let revokes = |list: &Arc<Crl>| list.revokes(certificate, issuer);
         for list in &self.stored_lists {
-            search.hear(
+            search.record(
                 "crls_pem",
-                CachedResult { answer: Some(list.clone()), trouble: None },
+                CachedResult { response: Some(list.clone()), error: None },
                 revokes,
             )?;
         }
         if let Some(url) = responder {
             let key = format!("{} {}", hex::encode(issuer.key()), certificate.fields.serial_number);
-            let ask = ocsp::status(&self.fetcher, &url, certificate, issuer, now_ms);
-            let known = self.answers.get(key, now_ms, ask).await;
-            if matches!(known.answer, Some(DatedResponse { value: CertStatus::Unknown(_), .. })) {
-                return Err(refused(format!(
+            let request = ocsp::status(&self.fetcher, &url, certificate, issuer, now_ms);
+            let cached = self.ocsp_responses.get(key, now_ms, request).await;
+            if matches!(cached.response, Some(DatedResponse { value: CertStatus::Unknown(_), .. }))
+            {
+                return Err(rejected(format!(
                     "the OCSP responder {url} doesn't know {}",
                     certificate.fields.subject
                 )));
             }
-            if search.hear(&url, known, |status| Some(*status != CertStatus::good()))? {
+            if search.record(&url, cached, |status| Some(*status != CertStatus::good()))? {
                 return Ok(());
             }
         }
         let named = crl::urls_of(certificate);
         for url in self.list_urls.iter().chain(named.iter().take(LIST_URLS_MAX)) {
-            let known = self.lists.get(url.clone(), now_ms, self.fetch_list(url, chain)).await;
-            if search.hear(url, known, revokes)? {
+            let cached = self.lists.get(url.clone(), now_ms, self.fetch_list(url, chain)).await;
+            if search.record(url, cached, revokes)? {
                 break;
             }
         }
         Ok(())
     }
 
-    fn without_answer(&self, search: &Search<'_>) -> Result<(), Error> {
-        let (subject, troubles) = (&search.certificate.fields.subject, search.troubles.join("; "));
+    fn handle_unknown_status(&self, search: &Search<'_>) -> Result<(), Error> {
+        let (subject, errors) = (&search.certificate.fields.subject, search.errors.join("; "));
         if self.mode == Revocation::BestEffort {
-            tracing::warn!(%subject, troubles, "accepted a certificate with unknown revocation status");
+            tracing::warn!(%subject, troubles = errors, "accepted a certificate with unknown revocation status");
             return Ok(());
         }
-        if troubles.is_empty() {
-            return Err(refused(
+        if errors.is_empty() {
+            return Err(rejected(
                 "it specifies no revocation source: set the provider's ocsp_url, crl_urls or crls_pem",
             ));
         }
         Err(Error::Unavailable(format!(
-            "failed to determine whether {subject} is revoked: {troubles}"
+            "failed to determine whether {subject} is revoked: {errors}"
         )))
     }
 
@@ -223,10 +224,10 @@ impl Sources {
                 "revocation checking is off: a lost card works until it expires",
             )];
         }
-        let judge = |source: &str, list: &DatedResponse<Arc<Crl>>| {
+        let assess = |source: &str, list: &DatedResponse<Arc<Crl>>| {
             let name =
                 format!("the revocation list of {} in {source}", list.value.issuer.fields.subject);
-            if list.counts_at(now_ms, 0) {
+            if list.is_valid_at(now_ms, 0) {
                 Finding::good(format!("{name} is up to date"))
             } else {
                 Finding::bad(format!("{name} is out of date: get a newer one"))
@@ -234,14 +235,14 @@ impl Sources {
         };
         let failed = |url: &str, why: String| Finding::bad(format!("failed to query {url}: {why}"));
         let mut findings: Vec<_> =
-            self.stored_lists.iter().map(|list| judge("crls_pem", list)).collect();
+            self.stored_lists.iter().map(|list| assess("crls_pem", list)).collect();
         for url in &self.list_urls {
             let list = self.fetch_list(url, &[]).await;
-            findings.push(list.map_or_else(|why| failed(url, why), |list| judge(url, &list)));
+            findings.push(list.map_or_else(|why| failed(url, why), |list| assess(url, &list)));
         }
         if let (Some(url), Some(authority)) = (&self.ocsp_url, self.issuers.first()) {
-            let answer = ocsp::ask(&self.fetcher, url, authority, authority).await;
-            findings.push(answer.map_or_else(
+            let response = ocsp::send_request(&self.fetcher, url, authority, authority).await;
+            findings.push(response.map_or_else(
                 |why| failed(url, why),
                 |_| Finding::good(format!("{url} responds to OCSP requests")),
             ));

@@ -82,7 +82,7 @@ impl Checker {
     /// Verifies a logout token that the provider has posted.
     pub async fn verify_logout(&self, token: &str, now_ms: u64) -> Result<Logout, Error> {
         let VerifiedClaims { claims, proof_hash, valid_until_ms } =
-            self.checked_for_client(token, now_ms).await?;
+            self.verify_for_client(token, now_ms).await?;
         let [subject, session] = ["sub", "sid"].map(|name| text(&claims, name).map(str::to_owned));
         let is_logout = claims.get("events").is_some_and(|events| events[LOGOUT_EVENT].is_object());
         if !is_logout || claims.contains_key("nonce") || (subject.is_none() && session.is_none()) {
@@ -93,7 +93,7 @@ impl Checker {
     }
 
     /// Verifies an ID token or logout token. The audience of both is the client itself.
-    pub(super) async fn checked_for_client(
+    pub(super) async fn verify_for_client(
         &self,
         token: &str,
         now_ms: u64,
@@ -118,11 +118,11 @@ impl Checker {
         now_ms: u64,
     ) -> Result<VerifiedClaims, Error> {
         let algorithm = Algorithm::of(&token)?;
-        let (token, asked) = (Arc::new(token), Instant::now());
+        let (token, requested_at) = (Arc::new(token), Instant::now());
         let cached = self.discovery.current().await?;
         if !is_signed(token.clone(), algorithm, cached.clone()).await {
             // The provider may have rotated its keys.
-            let fresh = self.discovery.fetched_since(asked, Some(&cached)).await?;
+            let fresh = self.discovery.fetched_since(requested_at, Some(&cached)).await?;
             if !is_signed(token.clone(), algorithm, fresh).await {
                 let why = "the token's signature doesn't match any of the provider's keys";
                 return Err(Error::Refused(why.to_owned()));
@@ -142,9 +142,9 @@ impl Checker {
 
 /// Verifies a signature on the blocking pool, off the threads that serve requests.
 async fn is_signed(token: Arc<Token>, algorithm: Algorithm, published: Arc<DiscoveryData>) -> bool {
-    let turn = SIGNATURE_CHECKS.acquire().await;
+    let permit = SIGNATURE_CHECKS.acquire().await;
     let check = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
+        let _permit = permit;
         published.keys.iter().any(|key| key.has_signed(&token, algorithm))
     });
     check.await.unwrap_or(false)

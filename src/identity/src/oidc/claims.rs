@@ -70,19 +70,19 @@ impl VerifiedClaims {
     /// Returns the identity that the claims describe.
     pub(super) fn into_identity(self, settings: &Settings) -> Result<Identity, Error> {
         let Self { mut claims, proof_hash, valid_until_ms } = self;
-        let refused = |why: &str| Err(Error::Refused(why.to_owned()));
+        let reject = |why: &str| Err(Error::Refused(why.to_owned()));
         if claims.contains_key("events") {
-            return refused(
+            return reject(
                 "the token reports an event, such as a logout, and can't be used to authenticate",
             );
         }
         if claims.contains_key("cnf") {
-            return refused(
+            return reject(
                 "the token is bound to a key (`cnf`); the gateway accepts only bearer tokens",
             );
         }
         let Some(subject) = text(&claims, "sub").map(str::to_owned) else {
-            return refused("the token has no subject (`sub`)");
+            return reject("the token has no subject (`sub`)");
         };
         // Admission rules also read the claims, and must not match an address that anyone could have entered.
         if !has_verified_email(&claims)
@@ -133,9 +133,9 @@ fn has_verified_email(claims: &Claims) -> bool {
 fn name<'c>(claims: &'c Claims, settings: &Settings) -> Option<&'c str> {
     let claim = settings.name_claim.as_deref().unwrap_or("email");
     let name = nested(claims, claim)?.as_str()?;
-    let is_believed = claim != "email" || has_verified_email(claims);
+    let is_trusted = claim != "email" || has_verified_email(claims);
     let is_reserved = name.to_lowercase().starts_with(SUBJECT_PREFIX);
-    (is_believed && !is_reserved && !name.is_empty()).then_some(name)
+    (is_trusted && !is_reserved && !name.is_empty()).then_some(name)
 }
 
 fn groups<'c>(claims: &'c Claims, settings: &Settings) -> Option<&'c Value> {

@@ -13,13 +13,13 @@ use super::{Settings, parse_secure_url};
 use crate::{Error, Fetcher};
 
 /// Maximum size of a provider's response in bytes. A larger response is rejected.
-pub(super) const ANSWER_BYTES_MAX: usize = 512 << 10;
+pub(super) const RESPONSE_BYTES_MAX: usize = 512 << 10;
 /// The age at which the copy is refreshed, so that a key that the provider has removed is no longer accepted.
 const REFRESH_AGE: Duration = Duration::from_secs(300);
 /// How long a request waits for that refresh before it uses the old copy.
 const REFRESH_WAIT: Duration = Duration::from_secs(1);
 /// Minimum interval between fetches, so that forged tokens can't make the gateway flood the provider.
-const FETCH_PAUSE: Duration = Duration::from_secs(1);
+const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// The discovery document. Issuers of machine tokens, such as Kubernetes, publish keys but no endpoints.
 #[derive(Deserialize)]
@@ -78,24 +78,25 @@ impl Discovery {
         }
     }
 
-    /// Returns a copy that is newer than `known`, or else the result of a fetch that started after `asked`.
+    /// Returns a copy that is newer than `known`, or else the result of a fetch that started after `requested_at`.
     pub(super) async fn fetched_since(
         self: &Arc<Self>,
-        asked: Instant,
+        requested_at: Instant,
         known: Option<&Arc<DiscoveryData>>,
     ) -> Result<Arc<DiscoveryData>, Error> {
         let mut last = self.last.clone().lock_owned().await;
         if let Some(fetch) = &*last {
-            let answers = match &fetch.result {
+            let is_reusable = match &fetch.result {
                 Ok(copy) => {
-                    fetch.began >= asked || known.is_none_or(|known| !Arc::ptr_eq(known, copy))
+                    fetch.began >= requested_at
+                        || known.is_none_or(|known| !Arc::ptr_eq(known, copy))
                 }
-                Err(_) => asked < fetch.ended + FETCH_PAUSE,
+                Err(_) => requested_at < fetch.ended + FETCH_INTERVAL_MIN,
             };
-            if answers {
+            if is_reusable {
                 return fetch.result.clone();
             }
-            tokio::time::sleep_until(fetch.ended + FETCH_PAUSE).await;
+            tokio::time::sleep_until(fetch.ended + FETCH_INTERVAL_MIN).await;
         }
         // The fetch runs in its own task, so that it completes and is recorded even if the request is canceled.
         let this = self.clone();
@@ -134,7 +135,7 @@ impl Discovery {
     }
 
     async fn document<T: DeserializeOwned>(&self, url: &str, what: &str) -> Result<T, Error> {
-        let (status, body) = self.fetcher.send(self.fetcher.get(url), ANSWER_BYTES_MAX).await?;
+        let (status, body) = self.fetcher.send(self.fetcher.get(url), RESPONSE_BYTES_MAX).await?;
         let document = serde_json::from_slice(&body).ok().filter(|_| status.is_success());
         document.ok_or_else(|| match status.is_server_error() {
             true => Error::Unavailable(format!("{url} returned {status}")),

@@ -7,7 +7,7 @@ use reqwest::{RequestBuilder, StatusCode, Url};
 use sha2::{Digest, Sha256};
 
 use super::claims::quoted;
-use super::discovery::{ANSWER_BYTES_MAX, Metadata, endpoint};
+use super::discovery::{Metadata, RESPONSE_BYTES_MAX, endpoint};
 use super::token::text;
 use super::{Attempt, Checker, Settings};
 use crate::{Claims, DeviceCode, Error, Identity, Polled};
@@ -22,12 +22,12 @@ pub(super) struct ErrorResponse {
 
 impl From<ErrorResponse> for Error {
     fn from(ErrorResponse { code, description }: ErrorResponse) -> Self {
-        let said = quoted(format!("{code}: {description}").trim_end_matches([':', ' ']));
+        let message = quoted(format!("{code}: {description}").trim_end_matches([':', ' ']));
         match code.as_str() {
             "invalid_client" | "unauthorized_client" => Self::Misconfigured(format!(
-                "the provider rejected the gateway with {said}: check client_id, client_secret and the client's flows"
+                "the provider rejected the gateway with {message}: check client_id, client_secret and the client's flows"
             )),
-            _ => Self::Refused(format!("the provider returned {said}")),
+            _ => Self::Refused(format!("the provider returned {message}")),
         }
     }
 }
@@ -63,9 +63,9 @@ impl Checker {
     pub async fn begin_device_code(&self) -> Result<DeviceCode, Error> {
         let metadata = &self.discovery.current().await?.metadata;
         let url = endpoint(metadata.device_authorization_endpoint.as_deref(), "device codes")?;
-        let answer =
+        let response =
             self.post(metadata, url, &[("scope", scope(&self.settings).as_str())]).await??;
-        serde_json::from_value(answer.into())
+        serde_json::from_value(response.into())
             .map_err(|_| Error::Misconfigured(format!("{url} did not return a device code")))
     }
 
@@ -112,7 +112,7 @@ impl Checker {
         now_ms: u64,
     ) -> Result<Identity, Error> {
         let id_token = text(tokens, "id_token").unwrap_or_default();
-        let mut checked = self.checked_for_client(id_token, now_ms).await?;
+        let mut checked = self.verify_for_client(id_token, now_ms).await?;
         if nonce.is_some() && text(&checked.claims, "nonce") != nonce {
             return Err(Error::Refused(
                 "the ID token's nonce belongs to another sign-in".to_owned(),
@@ -125,7 +125,7 @@ impl Checker {
             let request =
                 self.fetcher.get(endpoint(Some(url), "UserInfo")?).bearer_auth(access_token);
             // Some providers reject their own access tokens here. In that case, only the ID token is used.
-            if let (StatusCode::OK, Some(info)) = self.ask(url, request).await? {
+            if let (StatusCode::OK, Some(info)) = self.send(url, request).await? {
                 checked.add_user_info(info)?;
             }
         }
@@ -139,19 +139,19 @@ impl Checker {
         url: &str,
         form: &[(&str, &str)],
     ) -> Result<Result<Claims, ErrorResponse>, Error> {
-        let (status, answer) = self.ask(url, self.authenticated(metadata, url, form)).await?;
-        let Some(answer) = answer else {
+        let (status, response) = self.send(url, self.authenticated(metadata, url, form)).await?;
+        let Some(response) = response else {
             return Err(Error::Misconfigured(format!("{url} returned {status} without JSON")));
         };
-        if status.is_success() && !answer.contains_key("error") {
-            return Ok(Ok(answer));
+        if status.is_success() && !response.contains_key("error") {
+            return Ok(Ok(response));
         }
         let [code, description] = ["error", "error_description"].map(|name| {
-            let said = text(&answer, name).unwrap_or_default();
+            let message = text(&response, name).unwrap_or_default();
             // A provider's error may echo the client secret, and the error is shown to unauthenticated callers.
             self.secret
                 .as_ref()
-                .map_or_else(|| said.to_owned(), |secret| said.replace(secret.as_str(), "…"))
+                .map_or_else(|| message.to_owned(), |secret| message.replace(secret.as_str(), "…"))
         });
         Ok(Err(ErrorResponse { code, description }))
     }
@@ -184,13 +184,13 @@ impl Checker {
         request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(body.finish())
     }
 
-    async fn ask(
+    async fn send(
         &self,
         url: &str,
         request: RequestBuilder,
     ) -> Result<(StatusCode, Option<Claims>), Error> {
         let request = request.header(ACCEPT, "application/json");
-        let (status, body) = self.fetcher.send(request, ANSWER_BYTES_MAX).await?;
+        let (status, body) = self.fetcher.send(request, RESPONSE_BYTES_MAX).await?;
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
             return Err(Error::Unavailable(format!("{url} returned {status}")));
         }

@@ -69,8 +69,8 @@ impl Key {
     fn read(key: &Value) -> Option<Self> {
         let member = |name: &str| key[name].as_str().map(str::to_owned);
         let public = DecodingKey::from_jwk(&Jwk::deserialize(key).ok()?).ok()?;
-        let signs = member("use").is_none_or(|purpose| purpose == "sig");
-        (signs && public.family() != AlgorithmFamily::Hmac).then(|| Self {
+        let is_for_signing = member("use").is_none_or(|purpose| purpose == "sig");
+        (is_for_signing && public.family() != AlgorithmFamily::Hmac).then(|| Self {
             id: member("kid"),
             algorithm: member("alg"),
             public,

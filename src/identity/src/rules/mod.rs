@@ -35,23 +35,23 @@ enum Test {
 
 impl fmt::Display for Condition {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.0.in_words())
+        formatter.write_str(&self.0.describe())
     }
 }
 
 impl Node {
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         let joined = |parts: &[Node], word: &str| {
             let words = parts.iter().map(|part| match part {
-                Node::All(_) | Node::Any(_) => format!("({})", part.in_words()),
-                _ => part.in_words(),
+                Node::All(_) | Node::Any(_) => format!("({})", part.describe()),
+                _ => part.describe(),
             });
             words.collect::<Vec<_>>().join(word)
         };
         match self {
             Node::All(parts) => joined(parts, " and "),
             Node::Any(parts) => joined(parts, " or "),
-            Node::Not(inner) => format!("not ({})", inner.in_words()),
+            Node::Not(inner) => format!("not ({})", inner.describe()),
             Node::Claim { path, test } => match test {
                 Test::OneOf(values) if values.len() == 1 => format!("{path} is {:?}", values[0]),
                 Test::OneOf(values) => format!("{path} is one of {values:?}"),

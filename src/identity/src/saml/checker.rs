@@ -24,38 +24,33 @@ pub struct Checker {
     settings: Settings,
     provider: Metadata,
     entity_id: String,
-    answer_url: String,
+    acs_url: String,
 }
 
 impl Checker {
     /// Creates a checker from the settings. `entity_id` identifies the gateway unless the settings override it.
-    /// The provider posts responses to `answer_url`.
+    /// The provider posts responses to `acs_url`.
     ///
     /// # Errors
     /// [`Error::Misconfigured`] if the metadata is invalid.
-    pub fn new(settings: &Settings, entity_id: &str, answer_url: &str) -> Result<Self, Error> {
+    pub fn new(settings: &Settings, entity_id: &str, acs_url: &str) -> Result<Self, Error> {
         let provider = Metadata::parse(&settings.metadata_xml).map_err(|why| {
             Error::Misconfigured(format!(
                 "metadata_xml isn't the metadata of a SAML identity provider: {why}"
             ))
         })?;
         let entity_id = settings.entity_id.as_deref().unwrap_or(entity_id).trim().to_owned();
-        Ok(Self {
-            settings: settings.clone(),
-            provider,
-            entity_id,
-            answer_url: answer_url.to_owned(),
-        })
+        Ok(Self { settings: settings.clone(), provider, entity_id, acs_url: acs_url.to_owned() })
     }
 
     /// Returns the gateway's metadata, which the provider's administrator imports.
     pub fn metadata(&self) -> String {
-        let (entity_id, answer_url) = (xml_escape(&self.entity_id), xml_escape(&self.answer_url));
+        let (entity_id, acs_url) = (xml_escape(&self.entity_id), xml_escape(&self.acs_url));
         format!(
             r#"<?xml version="1.0" encoding="UTF-8"?>
 <EntityDescriptor xmlns="{METADATA}" entityID="{entity_id}">
   <SPSSODescriptor protocolSupportEnumeration="{PROTOCOL}" AuthnRequestsSigned="false" WantAssertionsSigned="true">
-    <AssertionConsumerService Binding="{POST_BINDING}" Location="{answer_url}" index="0" isDefault="true"/>
+    <AssertionConsumerService Binding="{POST_BINDING}" Location="{acs_url}" index="0" isDefault="true"/>
   </SPSSODescriptor>
 </EntityDescriptor>
 "#
@@ -71,15 +66,16 @@ impl Checker {
     pub fn begin(&self, request_id: &str, relay_state: &str, now_ms: u64) -> Result<String, Error> {
         let mut url = self.sign_in_url()?.clone();
         let id = xml_escape(request_id);
-        let now = DateTime::from_unix_duration(Duration::from_millis(now_ms)).map_err(not_begun)?;
-        let [destination, answer_url, issuer] =
-            [url.as_str(), &self.answer_url, &self.entity_id].map(xml_escape);
+        let now =
+            DateTime::from_unix_duration(Duration::from_millis(now_ms)).map_err(request_error)?;
+        let [destination, acs_url, issuer] =
+            [url.as_str(), &self.acs_url, &self.entity_id].map(xml_escape);
         let request = format!(
             r#"<samlp:AuthnRequest xmlns:samlp="{PROTOCOL}" xmlns:saml="{ASSERTION}" ID="{id}" Version="2.0"
  IssueInstant="{now}" Destination="{destination}" ProtocolBinding="{POST_BINDING}"
- AssertionConsumerServiceURL="{answer_url}"><saml:Issuer>{issuer}</saml:Issuer></samlp:AuthnRequest>"#
+ AssertionConsumerServiceURL="{acs_url}"><saml:Issuer>{issuer}</saml:Issuer></samlp:AuthnRequest>"#
         );
-        let deflated = deflate_raw_encode(request.as_bytes()).map_err(not_begun)?;
+        let deflated = deflate_raw_encode(request.as_bytes()).map_err(request_error)?;
         url.query_pairs_mut().append_pair("SAMLRequest", &STANDARD.encode(deflated));
         if !relay_state.is_empty() {
             url.query_pairs_mut().append_pair("RelayState", relay_state);
@@ -97,7 +93,7 @@ impl Checker {
         request_id: &str,
         now_ms: u64,
     ) -> Result<Identity, Error> {
-        self.read(saml_response, Some(request_id), now_ms).map_err(refused)
+        self.read(saml_response, Some(request_id), now_ms).map_err(rejected)
     }
 
     /// Verifies a `Response` or bare `Assertion`, in base64 or base64url, that a device presents. CPU-bound.
@@ -105,7 +101,7 @@ impl Checker {
     /// # Errors
     /// [`Error::Refused`] with the reason.
     pub fn verify(&self, proof: &str, now_ms: u64) -> Result<Identity, Error> {
-        self.read(proof, None, now_ms).map_err(refused)
+        self.read(proof, None, now_ms).map_err(rejected)
     }
 
     /// Returns human-readable findings about the provider's metadata.
@@ -114,7 +110,7 @@ impl Checker {
         let mut findings = vec![
             Finding::good(format!(
                 "the provider {entity_id} must have the gateway registered as {} and post responses to {}",
-                self.entity_id, self.answer_url
+                self.entity_id, self.acs_url
             )),
             self.sign_in_url().map_or_else(
                 |error| Finding::bad(error.to_string()),
@@ -161,7 +157,7 @@ impl Checker {
         let expected = Expected {
             issuer: &self.provider.entity_id,
             audience: &self.entity_id,
-            recipient: &self.answer_url,
+            recipient: &self.acs_url,
             request_id,
             now_ms,
         };
@@ -177,8 +173,8 @@ impl Checker {
                 "sign-in failed at the provider (status {name}): see the provider's log"
             ));
         }
-        if response.attribute("Destination").is_some_and(|named| named != self.answer_url) {
-            return Err(format!("its destination must be {:?}", self.answer_url));
+        if response.attribute("Destination").is_some_and(|named| named != self.acs_url) {
+            return Err(format!("its destination must be {:?}", self.acs_url));
         }
         Ok(())
     }
@@ -197,10 +193,10 @@ fn decode(encoded: &str) -> Option<String> {
     String::from_utf8(bytes.ok()?).ok()
 }
 
-fn refused(why: String) -> Error {
+fn rejected(why: String) -> Error {
     Error::Refused(format!("the SAML response was rejected: {why}"))
 }
 
-fn not_begun(cause: impl std::fmt::Display) -> Error {
+fn request_error(cause: impl std::fmt::Display) -> Error {
     Error::Unavailable(format!("failed to create a SAML request: {cause}"))
 }

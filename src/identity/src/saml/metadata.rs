@@ -39,8 +39,9 @@ impl Metadata {
         if certificates.len() > CERTIFICATES_MAX {
             return Err(format!("it may have at most {CERTIFICATES_MAX} signing certificates"));
         }
-        let ends: Option<Vec<_>> = certificates.iter().map(|text| end_of(text)).collect();
-        let ends = ends.ok_or("a signing certificate can't be parsed")?;
+        let expirations: Option<Vec<_>> =
+            certificates.iter().map(|text| expiration_of(text)).collect();
+        let expirations = expirations.ok_or("a signing certificate can't be parsed")?;
         let sign_in_url = provider
             .all(METADATA, "SingleSignOnService")
             .find(|service| service.attribute("Binding") == Some(REDIRECT_BINDING))
@@ -49,7 +50,10 @@ impl Metadata {
             entity_id: entity.attribute("entityID").ok_or("it has no entityID")?.to_owned(),
             sign_in_url: sign_in_url.transpose()?,
             certificates,
-            certificates_end: ends.into_iter().max().ok_or("it has no signing certificate")?,
+            certificates_end: expirations
+                .into_iter()
+                .max()
+                .ok_or("it has no signing certificate")?,
             wants_signed_requests: matches!(
                 provider.attribute("WantAuthnRequestsSigned"),
                 Some("true" | "1")
@@ -63,7 +67,7 @@ fn location(service: &Element) -> Option<Url> {
     matches!(url.scheme(), "http" | "https").then_some(url)
 }
 
-fn end_of(base64: &str) -> Option<DateTime> {
+fn expiration_of(base64: &str) -> Option<DateTime> {
     let certificate = Certificate::from_der(&STANDARD.decode(base64).ok()?).ok()?;
     Some(certificate.tbs_certificate.validity.not_after.to_date_time())
 }

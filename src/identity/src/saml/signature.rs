@@ -44,17 +44,17 @@ pub(super) fn signed_assertion<'a>(
     if root.anywhere("Assertion").len() != 1 {
         return Err("it must have exactly one Assertion".to_owned());
     }
-    let mut in_place = 0;
+    let mut well_placed = 0;
     for signed in response.into_iter().chain([assertion]) {
         if let Ok(signature) = signed.one(SIGNATURE, "Signature") {
-            check_shape(signature, signed)?;
-            in_place += 1;
+            check_structure(signature, signed)?;
+            well_placed += 1;
         }
     }
-    if root.anywhere("Signature").len() != in_place {
+    if root.anywhere("Signature").len() != well_placed {
         return Err("a signature is in an unexpected location".to_owned());
     }
-    if in_place == 0 {
+    if well_placed == 0 {
         return Err("it isn't signed: configure the provider to sign assertions".to_owned());
     }
     // The library verifies the first signature. Each of the two possible ones covers the assertion.
@@ -67,7 +67,7 @@ pub(super) fn signed_assertion<'a>(
 }
 
 /// Checks that a signature covers its entire enclosing element and uses strong algorithms.
-fn check_shape(signature: &Element, signed: &Element) -> Result<(), String> {
+fn check_structure(signature: &Element, signed: &Element) -> Result<(), String> {
     let reference = signature.one(SIGNATURE, "SignedInfo")?.one(SIGNATURE, "Reference")?;
     let target = reference.attribute("URI").and_then(|uri| uri.strip_prefix('#'));
     if target.is_none_or(str::is_empty)

@@ -5,7 +5,7 @@ use peat_gateway_identity::{Error, Fetcher, Identity};
 use serde_json::{Value, json};
 
 use crate::support::ca::{BY_ROOT, POLICY, SMART_CARD_LOGON, TestCa};
-use crate::support::{DAY_MS, MINUTE_MS, assert_says, now_ms};
+use crate::support::{DAY_MS, MINUTE_MS, assert_error_contains, now_ms};
 
 fn checker(authority: &TestCa, mut settings: Value) -> Result<Checker, Error> {
     if settings["authorities_pem"].is_null() {
@@ -44,11 +44,17 @@ async fn a_card_identifies_its_holder_and_only_its_key_proves_possession() {
         let holder = once(&authority, settings, &pasted).await.unwrap();
         assert_eq!((holder.name.as_str(), holder.groups), (name, vec!["pilots".to_owned()]));
     }
-    assert_says(once(&authority, json!({"name_from": "dns"}), &card).await, "has no dns");
+    assert_error_contains(once(&authority, json!({"name_from": "dns"}), &card).await, "has no dns");
     let card = &read_chain(&card).unwrap()[0];
     check_possession(card, "this", &authority.sign("ann", "this")).unwrap();
-    assert_says(check_possession(card, "this", &authority.sign("ann", "that")), "didn't sign");
-    assert_says(check_possession(card, "this", &authority.sign("root", "this")), "didn't sign");
+    assert_error_contains(
+        check_possession(card, "this", &authority.sign("ann", "that")),
+        "didn't sign",
+    );
+    assert_error_contains(
+        check_possession(card, "this", &authority.sign("root", "this")),
+        "didn't sign",
+    );
 }
 
 #[tokio::test]
@@ -61,11 +67,11 @@ async fn chain_time_purpose_and_policy_must_all_be_valid() {
     let strict = checker(&authority, settings).unwrap();
     let (ann, card) = (authority.issue_card("ann"), authority.card("bob"));
     verify(&strict, &ann, 0).await.unwrap();
-    assert_says(verify(&strict, &ann, 31 * DAY_MS).await, "expired");
+    assert_error_contains(verify(&strict, &ann, 31 * DAY_MS).await, "expired");
     let foreign = namesake.issue_card("ann") + &namesake.files.read("root.crt");
-    assert_says(verify(&strict, &foreign, 0).await, "no trusted CA");
+    assert_error_contains(verify(&strict, &foreign, 0).await, "no trusted CA");
     assert_eq!(namesake.requests(), 0, "an untrusted certificate's URLs must not be fetched");
-    assert_says(
+    assert_error_contains(
         verify(&strict, &(authority.issue("bob", "ann", &card) + &ann), 0).await,
         "Refused",
     );
@@ -76,7 +82,7 @@ async fn chain_time_purpose_and_policy_must_all_be_valid() {
         ("digitalSignature", "keyAgreement", "signatures"),
         (POLICY, "1.2.3.4", "policy"),
     ] {
-        assert_says(
+        assert_error_contains(
             verify(&strict, &authority.issue("bob", "root", &card.replace(right, wrong)), 0).await,
             words,
         );
@@ -90,16 +96,16 @@ async fn chain_time_purpose_and_policy_must_all_be_valid() {
         (authority.issue("branch", "root", &extensions), authority.issue("bob", "branch", &card))
     };
     let (branch, bob) = below("1.2.3.4");
-    assert_says(verify(&strict, &(bob + &branch), 0).await, "policy");
+    assert_error_contains(verify(&strict, &(bob + &branch), 0).await, "policy");
     let (branch, bob) = below(POLICY);
-    assert_says(verify(&strict, &bob, 0).await, "intermediates_pem");
+    assert_error_contains(verify(&strict, &bob, 0).await, "intermediates_pem");
     once(&authority, json!({"intermediates_pem": branch, "revocation": "off"}), &bob)
         .await
         .unwrap();
     let chain = bob + &branch;
     verify(&strict, &chain, 0).await.unwrap();
     authority.revoke("branch");
-    assert_says(
+    assert_error_contains(
         verify(&strict, &chain, 61 * MINUTE_MS).await,
         "CN=branch.1234567890,OU=pilots is revoked",
     );
@@ -115,20 +121,20 @@ async fn a_disconnected_site_uses_cached_responses_until_the_grace_period_expire
     verify(&site, &ann, MINUTE_MS).await.unwrap();
     assert_eq!(authority.requests(), 2);
     authority.revoke("bob");
-    assert_says(verify(&site, &bob, 6 * MINUTE_MS).await, "Refused");
+    assert_error_contains(verify(&site, &bob, 6 * MINUTE_MS).await, "Refused");
 
     authority.respond(None);
     for _ in 0..3 {
         verify(&site, &ann, 2 * DAY_MS).await.unwrap();
     }
     assert_eq!(authority.requests(), 4, "a down responder must not be queried on every request");
-    assert_says(verify(&site, &ann, 4 * DAY_MS).await, "Unavailable");
-    assert_says(verify(&site, &bob, 4 * DAY_MS).await, "Refused");
-    assert_says(verify(&site, &new, 0).await, "Unavailable");
+    assert_error_contains(verify(&site, &ann, 4 * DAY_MS).await, "Unavailable");
+    assert_error_contains(verify(&site, &bob, 4 * DAY_MS).await, "Refused");
+    assert_error_contains(verify(&site, &new, 0).await, "Unavailable");
     once(&authority, json!({"revocation": "best_effort"}), &new).await.unwrap();
     authority.respond(Some(BY_ROOT));
     verify(&site, &new, MINUTE_MS).await.unwrap();
-    assert_says(verify(&site, &new, 4 * DAY_MS).await, "out of date");
+    assert_error_contains(verify(&site, &new, 4 * DAY_MS).await, "out of date");
 }
 
 #[tokio::test]
@@ -146,13 +152,13 @@ async fn an_ocsp_response_is_accepted_only_from_an_authorized_responder_and_for_
         ),
     ] {
         authority.respond(Some(options));
-        assert_says(once(&authority, json!({}), &ann).await, words);
+        assert_error_contains(once(&authority, json!({}), &ann).await, words);
     }
     once(&authority, json!({"crl_urls": [authority.url]}), &ann).await.expect("the CRL is used");
     authority.respond(Some("-reqin question -rsigner responder.crt -rkey responder.key"));
     once(&authority, json!({}), &ann).await.unwrap();
     authority.files.write("index", "");
-    assert_says(once(&authority, json!({}), &ann).await, "doesn't know");
+    assert_error_contains(once(&authority, json!({}), &ann).await, "doesn't know");
 }
 
 #[tokio::test]
@@ -172,8 +178,8 @@ async fn crls_apply_to_their_issuer_scope_and_time_and_errors_are_reported() {
     ] {
         let site = checker(&authority, settings).unwrap();
         verify(&site, &ann, 0).await.unwrap();
-        assert_says(verify(&site, &bob, 0).await, "rejected: CN=bob");
-        assert_says(verify(&site, &ann, 2 * DAY_MS).await, "out of date");
+        assert_error_contains(verify(&site, &bob, 0).await, "rejected: CN=bob");
+        assert_error_contains(verify(&site, &ann, 2 * DAY_MS).await, "out of date");
         assert!(site.check(now_ms()).await.iter().all(|finding| finding.ok));
     }
     for (settings, words) in [
@@ -186,7 +192,7 @@ async fn crls_apply_to_their_issuer_scope_and_time_and_errors_are_reported() {
         (json!({"policies": ["1.2.99999999999"]}), "expected an OID"),
         (json!({"ocsp_url": "responder"}), "http(s) URL"),
     ] {
-        assert_says(once(&authority, settings, &ann).await, words);
+        assert_error_contains(once(&authority, settings, &ann).await, words);
     }
     authority.respond(None);
     let site =

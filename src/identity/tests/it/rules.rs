@@ -8,7 +8,7 @@ use proptest::test_runner::RngSeed;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::support::assert_says;
+use crate::support::assert_error_contains;
 
 fn condition(written: &Value) -> Result<Condition, String> {
     let written = Written::deserialize(written).map_err(|error| error.to_string())?;
@@ -59,21 +59,21 @@ fn claims_are_found_by_path_and_compared_as_text_or_number() {
 
 #[test]
 fn a_condition_that_could_match_by_mistake_is_rejected() {
-    let fine = json!({"claim": "a", "equals": "b"});
+    let valid = json!({"claim": "a", "equals": "b"});
     for (written, words) in [
         (json!({}), "expected one of"),
         (json!({"all": []}), "at least one"),
-        (json!({"any": [fine, {"claim": "a"}]}), "any[1]: expected"),
-        (json!({"claim": "a", "equals": "b", "not": fine}), "expected one of"),
+        (json!({"any": [valid, {"claim": "a"}]}), "any[1]: expected"),
+        (json!({"claim": "a", "equals": "b", "not": valid}), "expected one of"),
         (json!({"claim": "a", "at_least": 1, "at_most": 2}), "expected one of"),
         (json!({"claim": "a", "starts_with": ""}), "blank"),
         (json!({"claim": "a", "one_of": []}), "blank"),
         (json!({"claim": " ", "equals": "b"}), "name of a claim"),
         (json!({"claim": "a", "present": false}), "must be true"),
         (json!({"claim": "a", "equal": "b"}), "unknown field"),
-        ((0..8).fold(fine, |inner, _| json!({"not": inner})), "nest"),
+        ((0..8).fold(valid, |inner, _| json!({"not": inner})), "nest"),
     ] {
-        assert_says(condition(&written), words);
+        assert_error_contains(condition(&written), words);
     }
 }
 

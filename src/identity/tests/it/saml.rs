@@ -8,19 +8,19 @@ use peat_gateway_identity::{Error, Identity};
 use crate::support::saml_provider::{
     AUDIENCE, ISSUER, SamlProvider, assertion, response, with_template,
 };
-use crate::support::{DAY_MS, MINUTE_MS, assert_says, now_ms};
+use crate::support::{DAY_MS, MINUTE_MS, assert_error_contains, now_ms};
 
-const ANSWER_URL: &str = "https://gateway.example/answer";
+const ACS_URL: &str = "https://gateway.example/answer";
 
 fn checker(metadata: &str, name_attribute: Option<&str>) -> Result<Checker, Error> {
     let settings = serde_json::json!({"metadata_xml": metadata, "name_attribute": name_attribute});
     let settings: Settings =
         serde_json::from_value(settings).expect("the other settings have defaults");
-    Checker::new(&settings, AUDIENCE, ANSWER_URL)
+    Checker::new(&settings, AUDIENCE, ACS_URL)
 }
 
 fn plain() -> String {
-    assertion("_one", ANSWER_URL, "_asked")
+    assertion("_one", ACS_URL, "_asked")
 }
 
 fn finish(provider: &SamlProvider, xml: &str) -> Result<Identity, Error> {
@@ -46,17 +46,23 @@ fn another_node_accepts_the_response_to_a_request() {
         saml_rs::binding::deflate_raw_decode(&STANDARD.decode(&*query["SAMLRequest"]).unwrap());
     let request =
         saml_rs::xml::dom::parse(str::from_utf8(&request.unwrap()).unwrap()).unwrap().root;
-    let [answer_url, id] =
+    let [acs_url, id] =
         ["AssertionConsumerServiceURL", "ID"].map(|name| request.attr(name).unwrap());
-    let answer = STANDARD.encode(response(&provider.sign(&assertion("_one", answer_url, id))));
+    let saml_response = STANDARD.encode(response(&provider.sign(&assertion("_one", acs_url, id))));
 
-    let ann = second.finish(&answer, "_asked", now_ms()).unwrap();
+    let ann = second.finish(&saml_response, "_asked", now_ms()).unwrap();
     assert_eq!(ann.name, "ann@example.com");
     assert_eq!(ann.groups, ["pilots", "R&D"]);
-    assert_says(second.finish(&answer, "_other", now_ms()), "this browser's request");
-    second.verify(&answer, ann.valid_until_ms - 1).unwrap();
-    assert_says(second.verify(&answer, ann.valid_until_ms), "expired");
-    assert_says(second.verify(&answer, now_ms() - 5 * MINUTE_MS), "check the clocks");
+    assert_error_contains(
+        second.finish(&saml_response, "_other", now_ms()),
+        "this browser's request",
+    );
+    second.verify(&saml_response, ann.valid_until_ms - 1).unwrap();
+    assert_error_contains(second.verify(&saml_response, ann.valid_until_ms), "expired");
+    assert_error_contains(
+        second.verify(&saml_response, now_ms() - 5 * MINUTE_MS),
+        "check the clocks",
+    );
     let ours = saml_rs::metadata::SpMetadata::from_xml(&first.metadata()).unwrap();
     assert_eq!(ours.get_entity_id(), Some(AUDIENCE));
 }
@@ -90,41 +96,44 @@ fn every_encoding_of_an_assertion_yields_the_same_hash_and_identity() {
 fn wrapped_signatures_are_rejected() {
     let Some(provider) = SamlProvider::new() else { return };
     let plain = plain();
-    let (signed, answer) = (provider.sign(&plain), provider.sign(&response(&plain)));
-    let empty_answer = provider.sign(&response(""));
+    let (signed, saml_response) = (provider.sign(&plain), provider.sign(&response(&plain)));
+    let empty_response = provider.sign(&response(""));
     finish(&provider, &response(&signed)).unwrap();
     let [signature, outer, of_empty] =
-        [&signed, &answer, &empty_answer].map(|xml| element(xml, "ds:Signature"));
+        [&signed, &saml_response, &empty_response].map(|xml| element(xml, "ds:Signature"));
     let with =
         |xml: &str, more: &str| xml.replacen("</saml:Issuer>", &format!("</saml:Issuer>{more}"), 1);
     let holding = |signature: &str, more: &str| {
         signature.replace("</ds:Signature>", &format!("{more}</ds:Signature>"))
     };
     let extension = |xml: &str| format!("<samlp:Extensions>{xml}</samlp:Extensions>");
-    for (id, answer_id) in [("_one", "_response"), ("_forged", "_other")] {
+    for (id, response_id) in [("_one", "_response"), ("_forged", "_other")] {
         let forged = plain.replace("ann@", "root@").replace("_one", id);
-        let forged_answer = response(&forged).replace("_response", answer_id);
+        let forged_response = response(&forged).replace("_response", response_id);
         let object = format!("<ds:Object>{plain}</ds:Object>");
         for (form, xml) in [
             (
                 "response inside its signature",
-                with(&forged_answer, &holding(&outer, &response(&plain))),
+                with(&forged_response, &holding(&outer, &response(&plain))),
             ),
-            ("response beside its signature", with(&forged_answer, &(response(&plain) + &outer))),
+            ("response beside its signature", with(&forged_response, &(response(&plain) + &outer))),
             ("forged one first", response(&format!("{forged}{signed}"))),
             ("forged one last", response(&format!("{signed}{forged}"))),
             ("signed one inside", response(&with(&forged, &signed))),
             ("signature moved", response(&(with(&forged, &signature) + &plain))),
             ("inside the signature", response(&with(&forged, &holding(&signature, &plain)))),
             ("inside an object", response(&with(&forged, &holding(&signature, &object)))),
-            ("inside extensions", with(&forged_answer, &extension(&signed))),
+            ("inside extensions", with(&forged_response, &extension(&signed))),
             ("forged one inside the signature", response(&holding(&signed, &forged))),
-            ("empty response inside extensions", with(&forged_answer, &extension(&empty_answer))),
+            (
+                "empty response inside extensions",
+                with(&forged_response, &extension(&empty_response)),
+            ),
             (
                 "empty response inside its signature",
-                with(&forged_answer, &holding(&of_empty, &response(""))),
+                with(&forged_response, &holding(&of_empty, &response(""))),
             ),
-            ("second root", format!("{answer}{forged_answer}")),
+            ("second root", format!("{saml_response}{forged_response}")),
             ("changed after signing", response(&with(&forged, &signature))),
         ] {
             let result = finish(&provider, &xml);
@@ -132,12 +141,15 @@ fn wrapped_signatures_are_rejected() {
         }
     }
     let two_ids = signed.replace(" ID=", r#" saml:ID="_other" ID="#);
-    assert_says(finish(&provider, &two_ids), "two attributes");
-    assert_says(
+    assert_error_contains(finish(&provider, &two_ids), "two attributes");
+    assert_error_contains(
         finish(&provider, &holding(&signed, &element(&signed, "ds:SignedInfo"))),
         "one SignedInfo",
     );
-    assert_says(finish(&provider, &format!("<!DOCTYPE a [<!ENTITY b \"c\">]>{signed}")), "DOCTYPE");
+    assert_error_contains(
+        finish(&provider, &format!("<!DOCTYPE a [<!ENTITY b \"c\">]>{signed}")),
+        "DOCTYPE",
+    );
 }
 
 #[test]
@@ -151,7 +163,7 @@ fn a_signed_assertion_is_rejected_unless_all_its_fields_are_valid() {
         (ISSUER, "urn:other", "its issuer"),
         (AUDIENCE, "urn:other", "another service"),
         (&restriction, "", "another service"),
-        (ANSWER_URL, "https://other.example/", "recipient"),
+        (ACS_URL, "https://other.example/", "recipient"),
         ("cm:bearer", "cm:holder-of-key", "no bearer"),
         (r#"InResponseTo="_asked""#, "", "this browser's request"),
         ("NotOnOrAfter", "Address", "no NotOnOrAfter"),
@@ -163,23 +175,26 @@ fn a_signed_assertion_is_rejected_unless_all_its_fields_are_valid() {
         (transform, without_subject, "Transform"),
     ] {
         let signed = provider.fill_in(&with_template(&plain()).replace(right, wrong));
-        assert_says(finish(&provider, &response(&signed)), words);
+        assert_error_contains(finish(&provider, &response(&signed)), words);
     }
-    assert_says(finish(&provider, &response(&plain())), "isn't signed");
-    assert_says(finish(&provider, &response("<saml:EncryptedAssertion/>")), "disable encryption");
-    assert_says(
+    assert_error_contains(finish(&provider, &response(&plain())), "isn't signed");
+    assert_error_contains(
+        finish(&provider, &response("<saml:EncryptedAssertion/>")),
+        "disable encryption",
+    );
+    assert_error_contains(
         finish(&provider, &response("").replace("Success", "RequestDenied")),
         "RequestDenied",
     );
-    assert_says(finish(&provider, &"<a>".repeat(10_000)), "depth");
+    assert_error_contains(finish(&provider, &"<a>".repeat(10_000)), "depth");
 }
 
 #[test]
 fn only_keys_in_the_metadata_are_trusted_and_two_may_overlap() {
     let (Some(old), Some(new)) = (SamlProvider::new(), SamlProvider::new()) else { return };
     let signed = new.sign(&plain());
-    assert_says(finish(&old, &signed), "isn't the provider's");
-    assert_says(
+    assert_error_contains(finish(&old, &signed), "isn't the provider's");
+    assert_error_contains(
         finish(&old, &signed.replace(&element(&signed, "ds:KeyInfo"), "")),
         "isn't the provider's",
     );
@@ -195,13 +210,13 @@ fn only_keys_in_the_metadata_are_trusted_and_two_may_overlap() {
             .iter()
             .any(|finding| !finding.ok && finding.text.contains("expired"))
     );
-    assert_says(
+    assert_error_contains(
         checker(&old.metadata().replace("signing", "encryption"), None),
         "no signing certificate",
     );
-    assert_says(
+    assert_error_contains(
         checker(&old.metadata().replace("https://", "javascript:"), None),
         "isn't an http(s) URL",
     );
-    assert_says(checker(&both.metadata(), None), "IDPSSODescriptor");
+    assert_error_contains(checker(&both.metadata(), None), "IDPSSODescriptor");
 }

@@ -33,9 +33,9 @@ pub(super) async fn run(
     key: FormationKey,
     config: Arc<NodeConfig>,
 ) {
-    let mut dialling = JoinSet::new();
+    let mut dialing = JoinSet::new();
     for peer in &config.peers {
-        dialling.spawn(dial(node.clone(), endpoint.clone(), key.clone(), peer.clone()));
+        dialing.spawn(dial(node.clone(), endpoint.clone(), key.clone(), peer.clone()));
     }
     let mut acceptor = endpoint.acceptor(key);
     if let Some(certified) = &config.certified {
@@ -64,7 +64,7 @@ async fn dial(node: NodeHandle, endpoint: MeshEndpoint, key: FormationKey, peer:
                 Ok(link) => {
                     delay = REDIAL_DELAY_MIN;
                     backoff = REDIAL_BACKOFF.build();
-                    carry(node.clone(), link).await;
+                    run_link(node.clone(), link).await;
                 }
                 Err(error) => {
                     delay = backoff.next().unwrap_or(REDIAL_DELAY_MAX);
@@ -83,7 +83,7 @@ async fn accept(node: NodeHandle, mut acceptor: Acceptor) {
             accepted = acceptor.accept() => match accepted {
                 None => return,
                 Some(Ok(link)) if links.len() < ACCEPTED_LINKS_MAX => {
-                    links.spawn(carry(node.clone(), link));
+                    links.spawn(run_link(node.clone(), link));
                 }
                 Some(Ok(link)) => link.close(0, "too many links"),
                 Some(Err(error)) => tracing::debug!(%error, "failed to accept peer"),
@@ -106,7 +106,7 @@ impl Drop for OpenSession {
 }
 
 /// Sends and receives frames until the link closes.
-async fn carry(node: NodeHandle, mut link: Link) {
+async fn run_link(node: NodeHandle, mut link: Link) {
     let (id, wake) = node.lock().open_session(link.peer_id());
     let session = OpenSession { node: node.clone(), id };
     let sender = link.sender();

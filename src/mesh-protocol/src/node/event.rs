@@ -18,5 +18,5 @@ pub(super) enum Event {
     /// The device deleted a document.
     Deleted(Tombstone),
     /// A full sync must be requested from every peer.
-    Asked,
+    FullSyncRequested,
 }

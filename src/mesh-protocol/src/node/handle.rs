@@ -181,6 +181,6 @@ impl NodeHandle {
 
     /// Requests a full sync from every connected peer, as an observer would.
     pub fn ask_for_everything(&self) {
-        self.lock().ask_for_everything();
+        self.lock().request_full_sync();
     }
 }

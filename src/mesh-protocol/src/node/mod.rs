@@ -280,11 +280,11 @@ async fn keep_links(
 ) {
     match config.habits {
         Habits::Gentle => connections::run(node, endpoint, key, config).await,
-        Habits::PeatMesh(habits) => {
-            published::run_library(node, endpoint, key, config, habits).await;
+        Habits::PeatMesh(profile) => {
+            published::run_library(node, endpoint, key, config, profile).await;
         }
-        Habits::PeatProtocol(habits) => {
-            published::run_device(node, endpoint, key, config, habits).await;
+        Habits::PeatProtocol(profile) => {
+            published::run_device(node, endpoint, key, config, profile).await;
         }
     }
 }

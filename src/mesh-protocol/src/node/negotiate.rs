@@ -49,8 +49,8 @@ impl Replica {
             FrameKind::StateSnapshot => self.receive_snapshot(from, &frame),
             FrameKind::Tombstone => match Tombstone::decode(&frame.payload) {
                 Ok(tombstone) => {
-                    if self.bury(tombstone.clone()) {
-                        self.spread_tombstone(&tombstone, Some(from));
+                    if self.store_tombstone(tombstone.clone()) {
+                        self.propagate_tombstone(&tombstone, Some(from));
                     }
                 }
                 Err(error) => self.malformed(&frame.key, &error),
@@ -58,12 +58,12 @@ impl Replica {
             FrameKind::TombstoneBatch => match Tombstone::decode_batch(&frame.payload) {
                 // Batches are not relayed, because every device sends its own.
                 Ok(tombstones) => tombstones.into_iter().for_each(|tombstone| {
-                    self.bury(tombstone);
+                    self.store_tombstone(tombstone);
                 }),
                 Err(error) => self.malformed(&frame.key, &error),
             },
             FrameKind::NegentropyInit => match negentropy::listed_ids(&frame.payload) {
-                Ok(_) => self.answer_with_everything(from),
+                Ok(_) => self.reply_with_full_sync(from),
                 Err(error) => self.malformed(&frame.key, &error),
             },
             FrameKind::NegentropyResponse
@@ -96,12 +96,12 @@ impl Replica {
             return self.malformed(key, &error);
         }
         let changed = document.get_heads() != before;
-        session.answer(key);
+        session.reply(key);
         self.acknowledge(peer, key, &their_heads);
         if changed {
             self.counts.stored += 1;
             self.stored(key, false);
-            self.spread(key, Some(from));
+            self.propagate(key, Some(from));
         }
     }
 
@@ -122,13 +122,13 @@ impl Replica {
         if document.get_heads() != before {
             self.counts.stored += 1;
             self.stored(key, false);
-            self.spread(key, Some(from));
+            self.propagate(key, Some(from));
         }
     }
 
     /// Sends every document in as few batches as possible, bypassing the rate limiter. As in released peat-mesh
     /// versions, this resets the sync states of all peers.
-    fn answer_with_everything(&mut self, to: SessionId) {
+    fn reply_with_full_sync(&mut self, to: SessionId) {
         for session in self.sessions.values_mut() {
             session.states.clear();
         }
@@ -188,7 +188,7 @@ impl Replica {
         let (key, mode) = match outgoing {
             Outgoing::Initiate(key) => (key, self.collections.mode(key)),
             // A peer that sends sync messages gets sync messages, whatever the collection's mode.
-            Outgoing::Answer(key) => (key, SyncMode::FullHistory),
+            Outgoing::Reply(key) => (key, SyncMode::FullHistory),
         };
         let state = self.sessions.get_mut(&id)?.states.entry(key.clone()).or_default();
         let document = self.documents.get_mut(key)?;

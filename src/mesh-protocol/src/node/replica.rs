@@ -26,7 +26,7 @@ pub(super) type SessionId = u64;
 pub(super) struct Replica {
     pub(super) node_name: String,
     pub(super) collections: Collections,
-    pub(super) habits: Habits,
+    pub(super) profile: Habits,
     pub(super) history: History,
     pub(super) writes_after_tombstone: bool,
     pacing: Pacing,
@@ -52,7 +52,7 @@ impl Replica {
         Self {
             node_name: config.node_name.clone(),
             collections: config.collections.clone(),
-            habits: config.habits,
+            profile: config.habits,
             history: config.history,
             writes_after_tombstone: config.writes_after_tombstone,
             pacing: config.pacing,
@@ -72,11 +72,11 @@ impl Replica {
     /// Records that a document was stored.
     pub(super) fn stored(&mut self, key: &str, is_own: bool) {
         self.unsaved.insert(key.to_owned());
-        self.tell(Event::Stored { key: key.to_owned(), is_own });
+        self.emit(Event::Stored { key: key.to_owned(), is_own });
     }
 
     /// Sends an event to the device's tasks. Gentle devices have no subscribers.
-    pub(super) fn tell(&self, event: Event) {
+    pub(super) fn emit(&self, event: Event) {
         drop(self.events.send(event));
     }
 
@@ -96,7 +96,7 @@ impl Replica {
     }
 
     /// Stores a tombstone and deletes its document. Returns `false` if the document already had a tombstone.
-    pub(super) fn bury(&mut self, tombstone: Tombstone) -> bool {
+    pub(super) fn store_tombstone(&mut self, tombstone: Tombstone) -> bool {
         let key = tombstone.document_key();
         if self.tombstones.contains_key(&key) {
             return false;
@@ -112,7 +112,7 @@ impl Replica {
 
     /// Queues a changed document for every peer except its sender. As in released peat-mesh versions, the sync
     /// state is reset, and the next exchange starts over with heads.
-    pub(super) fn spread(&mut self, key: &str, from: Option<SessionId>) {
+    pub(super) fn propagate(&mut self, key: &str, from: Option<SessionId>) {
         for (id, session) in &mut self.sessions {
             if Some(*id) == from {
                 continue;
@@ -125,7 +125,7 @@ impl Replica {
     }
 
     /// Queues a tombstone for every peer except its sender. A directional tombstone waits for the next poll.
-    pub(super) fn spread_tombstone(&mut self, tombstone: &Tombstone, from: Option<SessionId>) {
+    pub(super) fn propagate_tombstone(&mut self, tombstone: &Tombstone, from: Option<SessionId>) {
         if matches!(tombstone.direction, Direction::UpOnly | Direction::DownOnly) {
             return;
         }
@@ -196,8 +196,8 @@ impl Replica {
     }
 
     /// Queues an empty negentropy init for every peer.
-    pub(super) fn ask_for_everything(&mut self) {
-        self.tell(Event::Asked);
+    pub(super) fn request_full_sync(&mut self) {
+        self.emit(Event::FullSyncRequested);
         for session in self.sessions.values_mut() {
             if !session.push(negentropy::empty_init()) {
                 self.counts.dropped += 1;

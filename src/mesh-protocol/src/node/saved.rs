@@ -44,7 +44,7 @@ impl Saver {
                     replica.documents.insert(frame.key, document);
                 }
                 FrameKind::Tombstone => {
-                    replica.bury(Tombstone::decode(&frame.payload).map_err(invalid)?);
+                    replica.store_tombstone(Tombstone::decode(&frame.payload).map_err(invalid)?);
                 }
                 kind => return Err(io::Error::other(format!("{kind:?} is never saved"))),
             }

@@ -21,7 +21,7 @@ pub(super) enum Outgoing {
     /// Send the document's state or heads.
     Initiate(String),
     /// Reply to the peer's latest sync messages about the document.
-    Answer(String),
+    Reply(String),
 }
 
 /// The sync states and the outgoing queue of one link.
@@ -66,8 +66,8 @@ impl Session {
     }
 
     /// Queues a reply. Replies are not rate-limited.
-    pub(super) fn answer(&mut self, key: &str) {
-        self.queue(Outgoing::Answer(key.to_owned()));
+    pub(super) fn reply(&mut self, key: &str) {
+        self.queue(Outgoing::Reply(key.to_owned()));
     }
 
     /// Queues a frame. Returns `false` if the queue is full.

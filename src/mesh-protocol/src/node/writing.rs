@@ -53,7 +53,7 @@ impl Replica {
         let is_latest_only = self.collections.mode(key) == SyncMode::LatestOnly;
         match self.history {
             History::OneChange if is_latest_only => Form::Rebased,
-            _ => self.habits.form(is_latest_only),
+            _ => self.profile.form(is_latest_only),
         }
     }
 
@@ -104,7 +104,7 @@ impl Replica {
         let heads = new.get_heads();
         self.documents.insert(key.to_owned(), new);
         self.stored(key, true);
-        self.spread(key, None);
+        self.propagate(key, None);
         Ok(heads)
     }
 
@@ -131,9 +131,9 @@ impl Replica {
         };
         // A re-created document still has its previous tombstone.
         self.tombstones.remove(key);
-        if self.bury(tombstone.clone()) {
-            self.spread_tombstone(&tombstone, None);
-            self.tell(Event::Deleted(tombstone));
+        if self.store_tombstone(tombstone.clone()) {
+            self.propagate_tombstone(&tombstone, None);
+            self.emit(Event::Deleted(tombstone));
         }
         Ok(())
     }

@@ -36,20 +36,20 @@ const NOW_MS: u64 = 1_700_000_000_000;
 /// The secret of the key that the device wants certified.
 const DEVICE_KEY: [u8; 32] = [5; 32];
 /// How long a step may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Admits every device that knows the token.
 #[derive(Debug)]
 struct TokenEnroller {
     genesis: Genesis,
-    asked: AtomicUsize,
-    refused: Mutex<Vec<EnrollmentError>>,
+    requests: AtomicUsize,
+    rejections: Mutex<Vec<EnrollmentError>>,
 }
 
 impl TokenEnroller {
     fn open() -> Arc<Self> {
-        let (asked, refused) = (AtomicUsize::new(0), Mutex::default());
-        Arc::new(Self { genesis: genesis(), asked, refused })
+        let (requests, rejections) = (AtomicUsize::new(0), Mutex::default());
+        Arc::new(Self { genesis: genesis(), requests, rejections })
     }
 }
 
@@ -60,7 +60,7 @@ impl Enroll for TokenEnroller {
         from: Option<SocketAddr>,
     ) -> BoxFuture<'_, EnrollmentResponse> {
         assert!(from.is_some_and(|from| from.ip().is_loopback()));
-        self.asked.fetch_add(1, Ordering::Relaxed);
+        self.requests.fetch_add(1, Ordering::Relaxed);
         let application = request.application();
         let decision = if *application.token == b"let me in" {
             let (key, node_id) = (request.subject_key(), &application.node_id);
@@ -83,7 +83,7 @@ impl Enroll for TokenEnroller {
 
     fn refused(&self, why: &EnrollmentError, from: Option<SocketAddr>) {
         assert!(from.is_some_and(|from| from.ip().is_loopback()));
-        self.refused.lock().unwrap().push(why.clone());
+        self.rejections.lock().unwrap().push(why.clone());
     }
 }
 
@@ -136,11 +136,11 @@ async fn endpoint(name: &str) -> MeshEndpoint {
     MeshEndpoint::bind(secret, loopback()).await.unwrap()
 }
 
-async fn office(desk: Arc<dyn Enroll>) -> EnrollmentServer {
+async fn server(enroller: Arc<dyn Enroll>) -> EnrollmentServer {
     let endpoint = endpoint("office").await;
     let address = PeerAddress { id: endpoint.id(), sockets: endpoint.local_addrs() };
     let links = Arc::new(AtomicUsize::new(0));
-    let mut acceptor = endpoint.acceptor(formation_key()).admitting(desk);
+    let mut acceptor = endpoint.acceptor(formation_key()).admitting(enroller);
     let counted = Arc::clone(&links);
     let serving = tokio::spawn(async move {
         let mut open = Vec::new();
@@ -178,10 +178,10 @@ async fn raw_endpoint() -> Endpoint {
 }
 
 /// A device of another implementation.
-async fn raw_device(office: &EnrollmentServer) -> (Connection, SendStream, RecvStream, Endpoint) {
+async fn raw_device(server: &EnrollmentServer) -> (Connection, SendStream, RecvStream, Endpoint) {
     let endpoint = raw_endpoint().await;
-    let sockets = office.address.sockets.iter().copied().map(TransportAddr::Ip);
-    let address = EndpointAddr::from_parts(office.address.id, sockets);
+    let sockets = server.address.sockets.iter().copied().map(TransportAddr::Ip);
+    let address = EndpointAddr::from_parts(server.address.id, sockets);
     let connection = endpoint.connect(address, ENROLL_ALPN).await.unwrap();
     let (send, receive) = connection.open_bi().await.unwrap();
     (connection, send, receive, endpoint)
@@ -192,7 +192,8 @@ fn framed(message: &[u8]) -> Vec<u8> {
 }
 
 async fn read_response(receive: &mut RecvStream) -> EnrollmentResponse {
-    let read = timeout(PATIENCE, receive.read_to_end(MESSAGE_BYTES_MAX)).await.unwrap().unwrap();
+    let read =
+        timeout(TEST_TIMEOUT, receive.read_to_end(MESSAGE_BYTES_MAX)).await.unwrap().unwrap();
     let (length, response) = read.split_first_chunk::<4>().unwrap();
     assert_eq!(u32::from_le_bytes(*length) as usize, response.len());
     EnrollmentResponse::decode(response).unwrap()
@@ -207,13 +208,13 @@ fn reason(response: EnrollmentResponse) -> String {
 
 #[tokio::test]
 async fn device_without_the_secret_enrolls_and_joins_with_the_returned_credentials() {
-    let office = office(TokenEnroller::open()).await;
-    let stranger = MeshEndpoint::bind(SecretKey::from_bytes(&[1; 32]), loopback()).await.unwrap();
-    let denied = stranger.enroll(&office.address, &request("hello")).await.unwrap();
+    let server = server(TokenEnroller::open()).await;
+    let outsider = MeshEndpoint::bind(SecretKey::from_bytes(&[1; 32]), loopback()).await.unwrap();
+    let denied = outsider.enroll(&server.address, &request("hello")).await.unwrap();
     assert_eq!(denied.timestamp_ms, NOW_MS);
     assert_eq!(reason(denied), "unknown token");
 
-    let response = stranger.enroll(&office.address, &request("let me in")).await.unwrap();
+    let response = outsider.enroll(&server.address, &request("let me in")).await.unwrap();
     let Decision::Approved { certificate, formation_secret } = response.decision else {
         panic!("not admitted: {response:?}")
     };
@@ -225,15 +226,15 @@ async fn device_without_the_secret_enrolls_and_joins_with_the_returned_credentia
     let member =
         MeshEndpoint::bind(endpoint_secret(secret.as_slice(), "unit-1"), loopback()).await.unwrap();
     let key = FormationKey::from_secret("acme", &secret).unwrap();
-    let link = member.connect(&office.address, &key, Dialect::Versioned).await.unwrap();
-    assert_eq!(link.peer_id(), office.endpoint.id());
-    until("the link", async || office.links.load(Ordering::Relaxed), |links| *links == 1).await;
+    let link = member.connect(&server.address, &key, Dialect::Versioned).await.unwrap();
+    assert_eq!(link.peer_id(), server.endpoint.id());
+    until("the link", async || server.links.load(Ordering::Relaxed), |links| *links == 1).await;
 }
 
 #[tokio::test]
 async fn device_that_requires_certificates_syncs_only_with_the_certified_key() {
-    let office = office(TokenEnroller::open()).await;
-    let response = endpoint("any").await.enroll(&office.address, &request("let me in")).await;
+    let server = server(TokenEnroller::open()).await;
+    let response = endpoint("any").await.enroll(&server.address, &request("let me in")).await;
     let Decision::Approved { certificate, formation_secret } = response.unwrap().decision else {
         panic!("not admitted")
     };
@@ -255,9 +256,9 @@ async fn device_that_requires_certificates_syncs_only_with_the_certified_key() {
 
     // The same name, with the endpoint key that any member can derive.
     let derived = endpoint("unit-1").await;
-    let refused =
+    let error =
         derived.connect(&strict.address(), &formation_key(), Dialect::Versioned).await.unwrap_err();
-    let LinkError::Refused { code, reason } = refused else { panic!("{refused:?}") };
+    let LinkError::Refused { code, reason } = error else { panic!("{error:?}") };
     assert_eq!(code, u64::from(CLOSE_CERTIFICATE_REQUIRED));
     assert_eq!(reason, "certificate required");
     assert_eq!(strict.connected_peers(), [certified.id()]);
@@ -271,26 +272,26 @@ async fn wire_format_matches_released_versions() {
     let responses = list(&file, "responses");
     assert!(responses.len() >= list(&file, "requests").len());
     for (response, request) in responses.iter().zip(list(&file, "requests").iter().cycle()) {
-        let answer = EnrollmentResponse::decode(&bytes(response, "encoded")).unwrap();
+        let recorded_response = EnrollmentResponse::decode(&bytes(response, "encoded")).unwrap();
         // This crate plays the device.
         let serving = async {
             let connection = service.accept().await.unwrap().await.unwrap();
             let (mut send, mut receive) = connection.accept_bi().await.unwrap();
-            let asked = receive.read_to_end(MESSAGE_BYTES_MAX).await.unwrap();
-            assert_eq!(asked, bytes(request, "stream_frame"));
+            let received = receive.read_to_end(MESSAGE_BYTES_MAX).await.unwrap();
+            assert_eq!(received, bytes(request, "stream_frame"));
             send.write_all(&bytes(response, "stream_frame")).await.unwrap();
             send.finish().unwrap();
             connection.closed().await;
         };
         let recorded = EnrollmentRequest::decode(&bytes(request, "encoded")).unwrap();
-        let (answered, ()) = tokio::join!(device.enroll(&address, &recorded), serving);
-        assert_eq!(answered.unwrap(), answer);
+        let (result, ()) = tokio::join!(device.enroll(&address, &recorded), serving);
+        assert_eq!(result.unwrap(), recorded_response);
         // This crate plays the admitting member.
-        let office = office(Arc::new(Recorded(answer))).await;
-        let (connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
+        let server = server(Arc::new(Recorded(recorded_response))).await;
+        let (connection, mut send, mut receive, _endpoint) = raw_device(&server).await;
         send.write_all(&bytes(request, "stream_frame")).await.unwrap();
         send.finish().unwrap();
-        let read = timeout(PATIENCE, receive.read_to_end(MESSAGE_BYTES_MAX)).await.unwrap();
+        let read = timeout(TEST_TIMEOUT, receive.read_to_end(MESSAGE_BYTES_MAX)).await.unwrap();
         assert_eq!(read.unwrap(), bytes(response, "stream_frame"));
         connection.close(0_u32.into(), b"");
     }
@@ -298,8 +299,8 @@ async fn wire_format_matches_released_versions() {
 
 #[tokio::test]
 async fn device_that_reads_late_still_gets_its_response_and_may_close_immediately() {
-    let office = office(TokenEnroller::open()).await;
-    let (connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
+    let server = server(TokenEnroller::open()).await;
+    let (connection, mut send, mut receive, _endpoint) = raw_device(&server).await;
     send.write_all(&framed(&request("let me in").encode())).await.unwrap();
     send.finish().unwrap();
     // Read late: a server that closes right after writing would have closed by now.
@@ -312,23 +313,23 @@ async fn device_that_reads_late_still_gets_its_response_and_may_close_immediatel
 
 #[tokio::test]
 async fn stalled_devices_time_out_without_delaying_others() {
-    let office = office(TokenEnroller::open()).await;
-    let (silent, ..) = &raw_device(&office).await;
-    let (deaf, mut send, _receive, _endpoint) = raw_device(&office).await;
+    let server = server(TokenEnroller::open()).await;
+    let (silent, ..) = &raw_device(&server).await;
+    let (not_reading, mut send, _receive, _endpoint) = raw_device(&server).await;
     send.write_all(&framed(&request("let me in").encode())).await.unwrap();
     let other = endpoint("other").await;
     let request = request("hello");
-    let asked = timeout(Duration::from_secs(5), other.enroll(&office.address, &request));
-    assert_eq!(reason(asked.await.unwrap().unwrap()), "unknown token");
-    assert!(silent.close_reason().is_none() && deaf.close_reason().is_none());
-    let patience = PATIENCE + REQUEST_TIMEOUT.max(FAREWELL_TIMEOUT);
-    timeout(patience, async { tokio::join!(silent.closed(), deaf.closed()) }).await.unwrap();
+    let enrolling = timeout(Duration::from_secs(5), other.enroll(&server.address, &request));
+    assert_eq!(reason(enrolling.await.unwrap().unwrap()), "unknown token");
+    assert!(silent.close_reason().is_none() && not_reading.close_reason().is_none());
+    let wait_max = TEST_TIMEOUT + REQUEST_TIMEOUT.max(FAREWELL_TIMEOUT);
+    timeout(wait_max, async { tokio::join!(silent.closed(), not_reading.closed()) }).await.unwrap();
 }
 
 #[tokio::test]
 async fn invalid_request_is_denied_with_a_reason_and_reported_but_not_decided() {
-    let desk = TokenEnroller::open();
-    let office = office(Arc::clone(&desk) as _).await;
+    let enroller = TokenEnroller::open();
+    let server = server(Arc::clone(&enroller) as _).await;
     let mut forged = request("let me in").encode();
     forged[40] ^= 1;
     let huge = vec![0; 600_000];
@@ -338,25 +339,25 @@ async fn invalid_request_is_denied_with_a_reason_and_reported_but_not_decided() 
         (framed(b"hello")[..7].to_vec(), "truncated announced length"),
         (framed(&huge), "it has 600000 bytes; the limit is 65536"),
     ] {
-        let (_connection, mut send, mut receive, _endpoint) = raw_device(&office).await;
+        let (_connection, mut send, mut receive, _endpoint) = raw_device(&server).await;
         // Like most devices, write the whole request before reading.
         send.write_all(&message).await.unwrap();
         send.finish().unwrap();
         let reason = reason(read_response(&mut receive).await);
         assert!(reason.contains(expected), "{reason}");
-        let noted = desk.refused.lock().unwrap().pop();
-        assert_eq!(noted.map(|why| why.to_string()), Some(reason));
+        let reported = enroller.rejections.lock().unwrap().pop();
+        assert_eq!(reported.map(|why| why.to_string()), Some(reason));
     }
-    assert_eq!(desk.asked.load(Ordering::Relaxed), 0);
+    assert_eq!(enroller.requests.load(Ordering::Relaxed), 0);
 }
 
 #[tokio::test]
 async fn unauthenticated_peer_has_a_small_receive_window() {
-    let office = office(TokenEnroller::open()).await;
-    let (connection, ..) = &raw_device(&office).await;
+    let server = server(TokenEnroller::open()).await;
+    let (connection, ..) = &raw_device(&server).await;
     let (mut unread, _receive) = connection.open_bi().await.unwrap();
-    let much = vec![0; STRANGER_WINDOW_BYTES as usize * 2];
-    let written = timeout(Duration::from_secs(1), unread.write_all(&much)).await;
+    let oversized = vec![0; STRANGER_WINDOW_BYTES as usize * 2];
+    let written = timeout(Duration::from_secs(1), unread.write_all(&oversized)).await;
     assert!(written.is_err(), "{written:?}");
 }
 

@@ -135,9 +135,9 @@ fn chain_is_trusted_only_if_added_from_the_root_down() {
     let delegator = certificate(&file, "delegator_cert");
     let delegated = certificate(&file, "delegated_cert");
     let mut bundle = bundle(&file);
-    let refused = bundle.add(delegated.clone(), NOW_MS).unwrap_err();
+    let error = bundle.add(delegated.clone(), NOW_MS).unwrap_err();
     assert_eq!(
-        refused.to_string(),
+        error.to_string(),
         "untrusted certificate for \"new-node\": its issuer \
          a09aa5f47a6759802ff955f8dc2d2a14a5c99d23be97f864127ff9383455a4f0 is not an authority and has no \
          valid certificate with the enroll permission; add the issuer's certificate first"
@@ -174,17 +174,17 @@ fn claims(subject: &SigningKey, node_id: &str, permissions: Permissions) -> Clai
 fn self_signed_certificate_cannot_grant_authority_or_renew_a_member() {
     let file = vector_file("certificates");
     let mut bundle = bundle(&file);
-    let stranger = SigningKey::from_bytes(&[9; 32]);
-    let everything = claims(&stranger, "stranger", Permissions::AUTHORITY);
-    let of_itself = MeshCertificate::issue(everything, &stranger).unwrap();
-    assert!(of_itself.is_root() && of_itself.verify().is_ok());
-    let refused = bundle.add(of_itself.clone(), NOW_MS).unwrap_err();
-    assert!(matches!(refused, Untrusted::UnknownIssuer { .. }), "{refused}");
+    let outsider = SigningKey::from_bytes(&[9; 32]);
+    let everything = claims(&outsider, "stranger", Permissions::AUTHORITY);
+    let self_signed = MeshCertificate::issue(everything, &outsider).unwrap();
+    assert!(self_signed.is_root() && self_signed.verify().is_ok());
+    let error = bundle.add(self_signed.clone(), NOW_MS).unwrap_err();
+    assert!(matches!(error, Untrusted::UnknownIssuer { .. }), "{error}");
 
-    let enrolled = claims(&stranger, "stranger", Permissions::ENROLL);
+    let enrolled = claims(&outsider, "stranger", Permissions::ENROLL);
     let authority = signing_key(&file, "authority_secret");
     bundle.add(MeshCertificate::issue(enrolled, &authority).unwrap(), NOW_MS).unwrap();
-    assert!(bundle.add(of_itself, NOW_MS).is_err());
+    assert!(bundle.add(self_signed, NOW_MS).is_err());
 }
 
 #[test]
@@ -300,10 +300,10 @@ fn debug_shows_neither_token_nor_formation_secret() {
     let file = vector_file("enrollment");
     let request = EnrollmentRequest::decode(&bytes(&list(&file, "requests")[3], "encoded"));
     let response = EnrollmentResponse::decode(&bytes(&list(&file, "responses")[4], "encoded"));
-    let shown = format!("{:?} {:?}", request.unwrap(), response.unwrap());
-    assert!(shown.contains("tac-west-1"));
+    let debug = format!("{:?} {:?}", request.unwrap(), response.unwrap());
+    assert!(debug.contains("tac-west-1"));
     for secret in ["171, 171", "abab", "66, 66", "4242"] {
-        assert!(!shown.contains(secret), "{shown}");
+        assert!(!debug.contains(secret), "{debug}");
     }
 }
 
@@ -356,9 +356,9 @@ proptest! {
 #[test]
 fn truncated_response_is_rejected() {
     for case in list(&vector_file("enrollment"), "responses") {
-        let whole = bytes(case, "encoded");
-        for end in 0..whole.len() {
-            let error = EnrollmentResponse::decode(&whole[..end]).unwrap_err();
+        let encoded = bytes(case, "encoded");
+        for end in 0..encoded.len() {
+            let error = EnrollmentResponse::decode(&encoded[..end]).unwrap_err();
             assert!(matches!(error, EnrollmentError::Truncated { .. }), "{end}: {error}");
         }
     }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn settings(peers: &[&Endpoint], habits: PeatProtocol) -> NodeConfig {
     let mut settings = config("device");
@@ -61,7 +61,7 @@ async fn authenticate(connection: &Connection) {
 }
 
 async fn close_code(connection: &Connection) -> u64 {
-    match timeout(PATIENCE, connection.closed()).await.unwrap() {
+    match timeout(TEST_TIMEOUT, connection.closed()).await.unwrap() {
         ConnectionError::ApplicationClosed(close) => close.error_code.into_inner(),
         other => panic!("{other:?}"),
     }
@@ -95,8 +95,8 @@ async fn peat_protocol_device_syncs_with_a_gentle_device() {
 #[tokio::test]
 async fn handshake_in_another_dialect_blocks_all_other_peers() {
     let device = device(&[], PeatProtocol::default()).await;
-    let stranger = raw::endpoint([1; 32], 100).await;
-    let foreign = raw::connect(&stranger, &device.address()).await;
+    let outsider = raw::endpoint([1; 32], 100).await;
+    let foreign = raw::connect(&outsider, &device.address()).await;
     let (mut send, _receive) = foreign.open_bi().await.unwrap();
     send.write_all(&[1]).await.unwrap();
 
@@ -106,7 +106,7 @@ async fn handshake_in_another_dialect_blocks_all_other_peers() {
     let mut connecting = Box::pin(member.connect(&address, &key, Dialect::Named));
     assert!(timeout(Duration::from_secs(2), &mut connecting).await.is_err());
     foreign.close(0_u32.into(), b"");
-    timeout(PATIENCE, connecting).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, connecting).await.unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -134,11 +134,11 @@ async fn device_redials_after_a_close_and_closes_old_connections() {
     let connection_age_max = Duration::from_secs(2);
     let habits = PeatProtocol { connection_age_max, ..PeatProtocol::default() };
     let device = device(&[&peer], habits).await;
-    let first = timeout(PATIENCE, raw::accept(&peer)).await.unwrap();
+    let first = timeout(TEST_TIMEOUT, raw::accept(&peer)).await.unwrap();
     first.close(7_u32.into(), b"");
-    let second = timeout(PATIENCE, raw::accept(&peer)).await.unwrap();
+    let second = timeout(TEST_TIMEOUT, raw::accept(&peer)).await.unwrap();
     assert_eq!(close_code(&second).await, 0);
-    timeout(PATIENCE, raw::accept(&peer)).await.unwrap();
+    timeout(TEST_TIMEOUT, raw::accept(&peer)).await.unwrap();
     device.stop().await;
 }
 

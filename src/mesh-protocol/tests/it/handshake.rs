@@ -15,7 +15,7 @@ fn key(formation: &str, secret: u8) -> FormationKey {
 }
 
 /// Runs both sides. Each closes its stream when it is done.
-async fn meet(
+async fn run_handshake(
     dialect: Dialect,
     connector: FormationKey,
     acceptor: FormationKey,
@@ -36,25 +36,27 @@ async fn meet(
 async fn members_accept_one_another() {
     for formation in ["", "acme.alpha", &"i".repeat(990)] {
         let (connected, accepted) =
-            meet(Dialect::Versioned, key(formation, 1), key(formation, 1)).await;
+            run_handshake(Dialect::Versioned, key(formation, 1), key(formation, 1)).await;
         connected.unwrap();
         assert_eq!(accepted.unwrap(), Dialect::Versioned);
     }
-    let (connected, accepted) = meet(Dialect::Named, key("acme", 1), key("acme", 1)).await;
+    let (connected, accepted) = run_handshake(Dialect::Named, key("acme", 1), key("acme", 1)).await;
     connected.unwrap();
     assert_eq!(accepted.unwrap(), Dialect::Named);
 }
 
 #[tokio::test]
 async fn wrong_secret_is_rejected_on_both_sides() {
-    let (connected, accepted) = meet(Dialect::Versioned, key("acme", 1), key("acme", 2)).await;
+    let (connected, accepted) =
+        run_handshake(Dialect::Versioned, key("acme", 1), key("acme", 2)).await;
     assert!(matches!(connected, Err(HandshakeError::Rejected)), "{connected:?}");
     assert!(matches!(accepted, Err(HandshakeError::Rejected)), "{accepted:?}");
 }
 
 #[tokio::test]
 async fn connector_detects_a_wrong_formation_and_sends_no_response() {
-    let (connected, accepted) = meet(Dialect::Versioned, key("acme", 1), key("bravo", 1)).await;
+    let (connected, accepted) =
+        run_handshake(Dialect::Versioned, key("acme", 1), key("bravo", 1)).await;
     let Err(HandshakeError::WrongFormation { ours, theirs }) = connected else {
         panic!("{connected:?}")
     };

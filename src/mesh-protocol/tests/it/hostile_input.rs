@@ -202,11 +202,11 @@ async fn read(mut input: &[u8], limits: &FrameLimits) -> Result<Option<Frame>, F
 
 #[tokio::test]
 async fn truncated_frames_are_rejected_at_every_length() {
-    for whole in recorded_frames() {
-        for end in 1..whole.len() {
-            let error = read(&whole[..end], &FrameLimits::default()).await.unwrap_err();
+    for encoded in recorded_frames() {
+        for end in 1..encoded.len() {
+            let error = read(&encoded[..end], &FrameLimits::default()).await.unwrap_err();
             assert!(matches!(error, FrameError::Truncated { .. }), "{end}: {error}");
-            let error = Frame::decode(&Bytes::copy_from_slice(&whole[..end])).unwrap_err();
+            let error = Frame::decode(&Bytes::copy_from_slice(&encoded[..end])).unwrap_err();
             assert!(matches!(error, FrameError::Truncated { .. }), "{end}: {error}");
         }
         assert!(read(&[], &FrameLimits::default()).await.unwrap().is_none());

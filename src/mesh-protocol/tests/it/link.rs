@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 const SECRET: [u8; 32] = [7; 32];
 /// How long a step may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn loopback() -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 0))
@@ -46,9 +46,9 @@ async fn linked() -> (Link, Link, (MeshEndpoint, MeshEndpoint)) {
     let (node, address) = endpoint("node").await;
     let mut acceptor = node.acceptor(key("acme", 1));
     let acme = key("acme", 1);
-    let (dialled, accepted) =
+    let (dialed, accepted) =
         tokio::join!(gateway.connect(&address, &acme, Dialect::Versioned), acceptor.accept());
-    (dialled.unwrap(), accepted.unwrap().unwrap(), (gateway, node))
+    (dialed.unwrap(), accepted.unwrap().unwrap(), (gateway, node))
 }
 
 fn frame(key: &str, payload: impl Into<Bytes>) -> Frame {
@@ -56,7 +56,7 @@ fn frame(key: &str, payload: impl Into<Bytes>) -> Frame {
 }
 
 async fn next_event(link: &mut Link) -> LinkEvent {
-    timeout(PATIENCE, link.recv()).await.expect("nothing arrived").expect("the link closed")
+    timeout(TEST_TIMEOUT, link.recv()).await.expect("nothing arrived").expect("the link closed")
 }
 
 async fn next_frame(link: &mut Link) -> Frame {
@@ -86,7 +86,7 @@ async fn raw_peer(node: &PeerAddress) -> (Connection, Endpoint) {
 async fn raw_link() -> (Connection, Link, (Endpoint, MeshEndpoint)) {
     let (node, address) = endpoint("node").await;
     let mut acceptor = node.acceptor(key("acme", 1));
-    let greeting = async {
+    let handshaking = async {
         let (connection, raw) = raw_peer(&address).await;
         let (mut send, mut receive) = connection.open_bi().await.unwrap();
         handshake::connect(&mut send, &mut receive, &key("acme", 1), Dialect::Versioned)
@@ -94,7 +94,7 @@ async fn raw_link() -> (Connection, Link, (Endpoint, MeshEndpoint)) {
             .unwrap();
         (connection, raw)
     };
-    let ((connection, raw), accepted) = tokio::join!(greeting, acceptor.accept());
+    let ((connection, raw), accepted) = tokio::join!(handshaking, acceptor.accept());
     (connection, accepted.unwrap().unwrap(), (raw, node))
 }
 
@@ -109,14 +109,14 @@ async fn members_get_a_link_and_frames_travel_both_ways() {
     node.sender().send(frame("docs:1", "down")).await.unwrap();
     assert_eq!(next_frame(&mut gateway).await, frame("docs:1", "down"));
     node.close(5, "enough");
-    let closed = timeout(PATIENCE, gateway.closed()).await.unwrap();
+    let closed = timeout(TEST_TIMEOUT, gateway.closed()).await.unwrap();
     assert_eq!(closed, LinkClosed::ByPeer { code: 5, reason: "enough".to_owned() });
-    assert!(timeout(PATIENCE, gateway.recv()).await.unwrap().is_none());
+    assert!(timeout(TEST_TIMEOUT, gateway.recv()).await.unwrap().is_none());
     assert_eq!(node.closed().await, LinkClosed::ByUs);
     assert!(node.send(frame("docs:1", "late")).await.is_err());
 }
 
-async fn refused(theirs: FormationKey) -> (LinkError, LinkError) {
+async fn failed_handshake(theirs: FormationKey) -> (LinkError, LinkError) {
     let (gateway, _) = endpoint("gateway").await;
     let (node, address) = endpoint("node").await;
     let mut acceptor: Acceptor = node.acceptor(theirs);
@@ -127,15 +127,15 @@ async fn refused(theirs: FormationKey) -> (LinkError, LinkError) {
         while let Ok(Some(_)) = timeout(Duration::from_secs(1), acceptor.accept()).await {}
         first
     };
-    let (dialled, accepted) =
+    let (dialed, accepted) =
         tokio::join!(gateway.connect(&address, &acme, Dialect::Versioned), accepting);
-    (dialled.unwrap_err(), accepted)
+    (dialed.unwrap_err(), accepted)
 }
 
 #[tokio::test]
 async fn wrong_secret_is_rejected_with_close_code_1() {
-    let (dialled, accepted) = refused(key("acme", 2)).await;
-    match dialled {
+    let (dialed, accepted) = failed_handshake(key("acme", 2)).await;
+    match dialed {
         LinkError::Refused { code, reason } => {
             assert_eq!(code, u64::from(CLOSE_AUTH_FAILED));
             assert_eq!(reason, "formation auth failed");
@@ -150,9 +150,9 @@ async fn wrong_secret_is_rejected_with_close_code_1() {
 
 #[tokio::test]
 async fn a_wrong_formation_is_named() {
-    let (dialled, _) = refused(key("bravo", 1)).await;
-    let LinkError::Handshake(HandshakeError::WrongFormation { theirs, .. }) = dialled else {
-        panic!("{dialled:?}")
+    let (dialed, _) = failed_handshake(key("bravo", 1)).await;
+    let LinkError::Handshake(HandshakeError::WrongFormation { theirs, .. }) = dialed else {
+        panic!("{dialed:?}")
     };
     assert_eq!(theirs, "bravo");
 }
@@ -167,10 +167,11 @@ async fn silent_peers_do_not_block_others() {
         silent.push(raw_peer(&address).await);
     }
     let (gateway, _) = endpoint("gateway").await;
-    let linked = timeout(PATIENCE, gateway.connect(&address, &key("acme", 1), Dialect::Versioned))
-        .await
-        .unwrap();
-    let accepted = timeout(PATIENCE, accepting).await.unwrap().unwrap().unwrap().unwrap();
+    let linked =
+        timeout(TEST_TIMEOUT, gateway.connect(&address, &key("acme", 1), Dialect::Versioned))
+            .await
+            .unwrap();
+    let accepted = timeout(TEST_TIMEOUT, accepting).await.unwrap().unwrap().unwrap().unwrap();
     assert_eq!(accepted.peer_id(), gateway.id());
     drop((linked.unwrap(), silent));
 }
@@ -181,25 +182,26 @@ async fn unauthenticated_peers_at_one_address_leave_slots_for_other_members() {
     let mut acceptor = node.acceptor(key("acme", 1));
     // Dropping the acceptor would close the unauthenticated connections.
     let accepting = tokio::spawn(async move { (acceptor.accept().await, acceptor) });
-    let (first, stranger) = raw_peer(&address).await;
+    let (first, outsider) = raw_peer(&address).await;
     let sockets = address.sockets.iter().copied().map(TransportAddr::Ip);
     let to = EndpointAddr::from_parts(address.id, sockets);
     let mut connected = vec![first];
     let mut waiting = JoinSet::new();
     for _ in 0..2 * HANDSHAKES_MAX {
-        let (stranger, to) = (stranger.clone(), to.clone());
-        waiting.spawn(async move { stranger.connect(to, SYNC_ALPN).await });
+        let (outsider, to) = (outsider.clone(), to.clone());
+        waiting.spawn(async move { outsider.connect(to, SYNC_ALPN).await });
     }
     while connected.len() < HANDSHAKES_PER_ADDRESS_MAX {
-        let one = timeout(PATIENCE, waiting.join_next()).await.unwrap().unwrap().unwrap();
+        let one = timeout(TEST_TIMEOUT, waiting.join_next()).await.unwrap().unwrap().unwrap();
         connected.push(one.unwrap());
     }
     let elsewhere = SocketAddr::from(([127, 0, 0, 2], 0));
     let member = MeshEndpoint::bind(endpoint_secret(&SECRET, "member"), elsewhere).await.unwrap();
-    let linked = timeout(PATIENCE, member.connect(&address, &key("acme", 1), Dialect::Versioned))
-        .await
-        .unwrap();
-    let (accepted, acceptor) = timeout(PATIENCE, accepting).await.unwrap().unwrap();
+    let linked =
+        timeout(TEST_TIMEOUT, member.connect(&address, &key("acme", 1), Dialect::Versioned))
+            .await
+            .unwrap();
+    let (accepted, acceptor) = timeout(TEST_TIMEOUT, accepting).await.unwrap().unwrap();
     assert_eq!(accepted.unwrap().unwrap().peer_id(), member.id());
     assert!(connected.iter().all(|silent| silent.close_reason().is_none()));
     drop((linked.unwrap(), acceptor));
@@ -209,14 +211,15 @@ async fn unauthenticated_peers_at_one_address_leave_slots_for_other_members() {
 async fn absent_peer_is_unreachable() {
     let (gateway, _) = endpoint("gateway").await;
     // The socket never responds. It is bound so that nothing else takes the port.
-    let nobody = std::net::UdpSocket::bind(loopback()).unwrap();
+    let unresponsive = std::net::UdpSocket::bind(loopback()).unwrap();
     let address = PeerAddress {
         id: endpoint_secret(&SECRET, "nobody").public(),
-        sockets: vec![nobody.local_addr().unwrap()],
+        sockets: vec![unresponsive.local_addr().unwrap()],
     };
-    let error = timeout(PATIENCE, gateway.connect(&address, &key("acme", 1), Dialect::Versioned))
-        .await
-        .unwrap();
+    let error =
+        timeout(TEST_TIMEOUT, gateway.connect(&address, &key("acme", 1), Dialect::Versioned))
+            .await
+            .unwrap();
     let error = error.unwrap_err();
     assert!(matches!(error, LinkError::Unreachable { .. }), "{error:?}");
 }
@@ -251,11 +254,11 @@ async fn frames_on_the_stream_that_we_opened_arrive_too() {
     let (connection, mut link, _endpoints) = raw_link().await;
     link.send(frame("docs:1", "question")).await.unwrap();
     let (mut send, mut receive) = connection.accept_bi().await.unwrap();
-    let question = receive.read_to_end(1000).await.unwrap();
-    assert_eq!(question, frame("docs:1", "question").encode().unwrap());
-    for answer in ["first", "second"] {
-        send.write_all(&frame("docs:1", answer).encode().unwrap()).await.unwrap();
-        assert_eq!(next_frame(&mut link).await.payload, answer);
+    let request = receive.read_to_end(1000).await.unwrap();
+    assert_eq!(request, frame("docs:1", "question").encode().unwrap());
+    for reply in ["first", "second"] {
+        send.write_all(&frame("docs:1", reply).encode().unwrap()).await.unwrap();
+        assert_eq!(next_frame(&mut link).await.payload, reply);
     }
 }
 
@@ -272,7 +275,7 @@ async fn malformed_frame_closes_only_its_stream() {
     let unknown = matches!(event, LinkEvent::Malformed(FrameError::UnknownKind { byte: 0x77 }));
     assert!(unknown, "{event:?}");
     // The receiver stops the stream instead of reading further.
-    let stopped = timeout(PATIENCE, bad.stopped()).await.unwrap();
+    let stopped = timeout(TEST_TIMEOUT, bad.stopped()).await.unwrap();
     assert!(matches!(stopped, Ok(Some(_))), "{stopped:?}");
 
     let (mut cut, _cut_receive) = connection.open_bi().await.unwrap();
@@ -326,7 +329,7 @@ async fn slow_receiver_applies_backpressure_and_loses_nothing() {
         }
     });
     // Nothing is received, so the sender blocks long before the last frame.
-    timeout(PATIENCE, progress.wait_for(|sent| *sent >= INBOUND_EVENTS_MAX))
+    timeout(TEST_TIMEOUT, progress.wait_for(|sent| *sent >= INBOUND_EVENTS_MAX))
         .await
         .unwrap()
         .unwrap();
@@ -353,7 +356,7 @@ async fn large_frame_that_is_read_late_does_not_close_the_connection() {
         writing.spawn(async move { send.write_all(&encoded).await });
     }
     // One frame is read. The second frame waits until the first is consumed.
-    timeout(PATIENCE, writing.join_next()).await.unwrap().unwrap().unwrap().unwrap();
+    timeout(TEST_TIMEOUT, writing.join_next()).await.unwrap().unwrap().unwrap().unwrap();
     let other = timeout(Duration::from_millis(500), writing.join_next()).await;
     assert!(other.is_err(), "it fits in the window, or the connection closed: {other:?}");
     for _ in 0..2 {

@@ -29,8 +29,8 @@ async fn devices_converge_in_both_modes_and_confirm_every_change() {
 
         let written = first.all_change_hashes("sensors:s-1");
         assert_eq!(written.len(), 5);
-        let look = async || first.acknowledged(&second.id());
-        let confirmed = until("confirmation", look, |acknowledged| {
+        let probe = async || first.acknowledged(&second.id());
+        let confirmed = until("confirmation", probe, |acknowledged| {
             acknowledged.get("sensors:s-1").is_some_and(|hashes| hashes.len() == written.len())
         })
         .await;
@@ -113,8 +113,8 @@ async fn device_that_was_offline_catches_up_on_the_same_address() {
     linked(&first, &second).await;
     let address = first.address();
     first.set_online(false).await.unwrap();
-    let look = async || second.connected_peers();
-    until("disconnection", look, Vec::is_empty).await;
+    let probe = async || second.connected_peers();
+    until("disconnection", probe, Vec::is_empty).await;
     for number in 0..20 {
         put(&first, &format!("docs:a-{number}"), json!({"from": "a"}));
         put(&second, &format!("docs:b-{number}"), json!({"from": "b"}));
@@ -160,19 +160,19 @@ async fn workloads_on_both_sides_converge() {
         });
     })
     .await;
-    let look = async || (first.status(), second.status());
-    until("writing", look, |(ours, theirs)| ours.written > 150 && theirs.written > 150).await;
+    let probe = async || (first.status(), second.status());
+    until("writing", probe, |(ours, theirs)| ours.written > 150 && theirs.written > 150).await;
     first.set_online(false).await.unwrap();
     second.set_online(false).await.unwrap();
     let kept: Vec<NodeHandle> = vec![first.handle(), second.handle()];
     let written: Vec<u64> = kept.iter().map(|node| node.status().written).collect();
     // The devices keep writing while they are offline.
-    let look = async || kept.iter().map(|node| node.status().written).collect::<Vec<_>>();
-    until("writing offline", look, |now| now[0] > written[0] && now[1] > written[1]).await;
+    let probe = async || kept.iter().map(|node| node.status().written).collect::<Vec<_>>();
+    until("writing offline", probe, |now| now[0] > written[0] && now[1] > written[1]).await;
     first.set_online(true).await.unwrap();
     second.set_online(true).await.unwrap();
     linked(&first, &second).await;
-    until("further writes", look, |now| now.iter().all(|count| *count > 400)).await;
+    until("further writes", probe, |now| now.iter().all(|count| *count > 400)).await;
     first.stop_writing().await;
     second.stop_writing().await;
     let documents = converged(&first, &second).await;
@@ -196,8 +196,8 @@ async fn json_is_written_like_released_versions_and_invalid_writes_are_rejected(
 
     for key in ["", "docs", ":1", "docs:"] {
         let change = Change::Put { key: key.to_owned(), fields: serde_json::Map::new() };
-        let refused = node.write(&change);
-        assert!(matches!(refused, Err(DocumentError::InvalidKey { .. })), "{key} {refused:?}");
+        let rejected = node.write(&change);
+        assert!(matches!(rejected, Err(DocumentError::InvalidKey { .. })), "{key} {rejected:?}");
     }
     let missing = Change::Delete { key: "docs:2".to_owned(), reason: None };
     assert!(matches!(node.write(&missing), Err(DocumentError::Missing { .. })));

@@ -62,13 +62,13 @@ async fn peat_mesh_devices_sync_with_each_other_and_with_gentle_devices() {
 }
 
 /// Sends sync messages about `count` documents, and reports how many were sent so far.
-fn questions(connection: &Connection, count: usize) -> watch::Receiver<usize> {
+fn send_requests(connection: &Connection, count: usize) -> watch::Receiver<usize> {
     let (sent, progress) = watch::channel(0);
     let connection = connection.clone();
     tokio::spawn(async move {
         for number in 0..count {
-            let question = message(&format!("docs:{number}"), &mut document(1));
-            raw::send(&connection, &question).await;
+            let request = message(&format!("docs:{number}"), &mut document(1));
+            raw::send(&connection, &request).await;
             sent.send_replace(number + 1);
         }
     });
@@ -77,23 +77,28 @@ fn questions(connection: &Connection, count: usize) -> watch::Receiver<usize> {
 
 #[tokio::test]
 async fn peer_that_reads_no_replies_blocks_after_a_hundred_requests() {
-    const ANSWERS_MAX: u32 = 10;
-    const QUESTIONS: usize = 300;
+    const REPLIES_MAX: u32 = 10;
+    const REQUESTS: usize = 300;
     let node = keyless(|_| {}).await;
-    let peer = raw::endpoint([1; 32], ANSWERS_MAX).await;
+    let peer = raw::endpoint([1; 32], REPLIES_MAX).await;
     let connection = raw::connect(&peer, &node.address()).await;
-    let mut asked = questions(&connection, QUESTIONS);
-    until("sending", async || *asked.borrow() as u32, |sent| *sent >= PUBLISHED_STREAMS_MAX).await;
-    while timeout(Duration::from_secs(2), asked.changed()).await.is_ok() {}
+    let mut requests_sent = send_requests(&connection, REQUESTS);
+    until(
+        "sending",
+        async || *requests_sent.borrow() as u32,
+        |sent| *sent >= PUBLISHED_STREAMS_MAX,
+    )
+    .await;
+    while timeout(Duration::from_secs(2), requests_sent.changed()).await.is_ok() {}
     // The device also opens streams of its own, which use up slots for replies.
-    let most = PUBLISHED_STREAMS_MAX + ANSWERS_MAX;
-    let stopped_at = *asked.borrow() as u32;
-    assert!((PUBLISHED_STREAMS_MAX..=most).contains(&stopped_at), "{stopped_at} requests");
+    let sent_max = PUBLISHED_STREAMS_MAX + REPLIES_MAX;
+    let stopped_at = *requests_sent.borrow() as u32;
+    assert!((PUBLISHED_STREAMS_MAX..=sent_max).contains(&stopped_at), "{stopped_at} requests");
     // Reading the replies unblocks the remaining requests.
     let inbox = Inbox::of(&connection);
-    let last = format!("docs:{}", QUESTIONS - 1);
+    let last = format!("docs:{}", REQUESTS - 1);
     inbox.until(&last, 1).await;
-    until("storing", async || node.documents().len(), |count| *count == QUESTIONS).await;
+    until("storing", async || node.documents().len(), |count| *count == REQUESTS).await;
 }
 
 #[tokio::test]
@@ -233,13 +238,13 @@ async fn each_accepts_its_own_dialect_only() {
     for theirs in dialects {
         let node = keyless(|habits| habits.dialect = theirs).await;
         let (address, key) = (node.address(), raw::key());
-        let speak = |ours| member.connect(&address, &key, ours);
-        speak(theirs).await.unwrap();
+        let connect_with = |ours| member.connect(&address, &key, ours);
+        connect_with(theirs).await.unwrap();
         if theirs == Dialect::Unversioned {
             // The device reads the version byte as part of a length.
-            let error = speak(Dialect::Versioned).await.unwrap_err();
-            let refused = matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_AUTH_FAILED));
-            assert!(refused, "{error:?}");
+            let error = connect_with(Dialect::Versioned).await.unwrap_err();
+            let is_rejected = matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_AUTH_FAILED));
+            assert!(is_rejected, "{error:?}");
         }
     }
 }

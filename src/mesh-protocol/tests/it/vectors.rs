@@ -387,21 +387,21 @@ fn reply_built_by_automerge_matches_the_recording() {
     let actor = hex::decode(text(&file, "observer_actor")).unwrap();
     let mut document = AutoCommit::new().with_actor(ActorId::from(actor));
     let mut state = State::new();
-    let mut answers = 0;
+    let mut replies = 0;
     for step in list(&file, "delta_exchange") {
         let recorded = Message::decode(&bytes(step, "sync_message")).unwrap();
         if text(step, "dir") == "node->observer" {
             document.sync().receive_sync_message(&mut state, recorded).unwrap();
         } else {
-            let answer = document.sync().generate_sync_message(&mut state).unwrap();
+            let reply = document.sync().generate_sync_message(&mut state).unwrap();
             // Flags depend on the library version's capabilities, so only the other fields are compared.
-            assert_eq!((answer.heads, answer.need), (recorded.heads, recorded.need));
-            assert_eq!(answer.have, recorded.have);
-            assert!(answer.changes.is_empty());
-            answers += 1;
+            assert_eq!((reply.heads, reply.need), (recorded.heads, recorded.need));
+            assert_eq!(reply.have, recorded.have);
+            assert!(reply.changes.is_empty());
+            replies += 1;
         }
     }
-    assert_eq!(answers, 4);
+    assert_eq!(replies, 4);
     let saved = AutoCommit::load(&bytes(&file["document"], "saved_v2")).unwrap();
     assert_eq!(json::document(&document), json::document(&saved));
 }

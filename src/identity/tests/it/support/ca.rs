@@ -52,7 +52,7 @@ impl TestCa {
         let serving = authority.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                serving.answer(BufReader::new(stream)).await.ok();
+                serving.handle(BufReader::new(stream)).await.ok();
             }
         });
         Some(authority)
@@ -107,7 +107,7 @@ authorityInfoAccess=OCSP;URI:{}\n",
         self.requests.load(Ordering::SeqCst)
     }
 
-    async fn answer(&self, mut stream: BufReader<TcpStream>) -> io::Result<()> {
+    async fn handle(&self, mut stream: BufReader<TcpStream>) -> io::Result<()> {
         self.requests.fetch_add(1, Ordering::SeqCst);
         let Some(options) = *self.responder.lock().expect("no holder panics") else {
             return Ok(());
@@ -119,9 +119,9 @@ authorityInfoAccess=OCSP;URI:{}\n",
             .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok())
         {
             Some(length) => {
-                let mut question = vec![0; length];
-                stream.read_exact(&mut question).await?;
-                self.files.write("question", question);
+                let mut request_body = vec![0; length];
+                stream.read_exact(&mut request_body).await?;
+                self.files.write("question", request_body);
                 self.files.run(&format!("openssl ocsp -index index -CA root.crt -ndays 1 -noverify -respout answer {options}"));
                 std::fs::read(self.files.path("answer"))?
             }

@@ -58,7 +58,7 @@ impl WorkDir {
 }
 
 #[track_caller]
-pub(crate) fn assert_says<T>(result: Result<T, impl std::fmt::Debug>, words: &str) {
+pub(crate) fn assert_error_contains<T>(result: Result<T, impl std::fmt::Debug>, words: &str) {
     let error = format!("{:?}", result.err());
     assert!(error.contains(words), "expected an error with {words:?}, got {error}");
 }

@@ -31,7 +31,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const HEARTBEAT: u8 = 1;
 
 /// Pushes everything to a peer that has just connected, twice.
-pub(super) async fn greet(published: ReleasedPeer, peer: EndpointId) {
+pub(super) async fn initial_push(published: ReleasedPeer, peer: EndpointId) {
     let begin = Instant::now();
     sleep(FIRST_PUSH_DELAY).await;
     published.send_tombstones(&peer).await;
@@ -58,7 +58,7 @@ pub(super) async fn relay(published: ReleasedPeer) {
                     published.send_tombstones(&peer).await;
                 }
             }
-            Ok(Event::Asked) => published.ask_for_everything().await,
+            Ok(Event::FullSyncRequested) => published.request_full_sync().await,
             // Missed events are not recovered.
             Err(_) => {}
         }

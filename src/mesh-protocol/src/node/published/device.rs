@@ -42,7 +42,7 @@ const CONFLICTS: [(u32, &[u8]); 4] = [
 
 /// The side that opened a connection.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum DialledBy {
+enum DialedBy {
     Us,
     Peer,
 }
@@ -53,14 +53,14 @@ pub(super) struct Device {
     pub(super) published: ReleasedPeer,
     pub(super) endpoint: MeshEndpoint,
     pub(super) key: FormationKey,
-    pub(super) habits: PeatProtocol,
+    pub(super) profile: PeatProtocol,
     /// Notified when a connection closes.
     pub(super) ended: Arc<Notify>,
 }
 
 impl Device {
     pub(super) async fn run(&self, peers: &[PeerAddress]) {
-        if self.habits.batches_changes {
+        if self.profile.batches_changes {
             self.published.spawn(changes::batch(self.published.clone()));
         }
         self.published.spawn(changes::relay(self.published.clone()));
@@ -75,7 +75,7 @@ impl Device {
         loop {
             let mut is_new = false;
             for peer in peers {
-                is_new |= self.reach(peer).await;
+                is_new |= self.connect(peer).await;
             }
             quiet_rounds = if is_new { 0 } else { quiet_rounds + 1 };
             let delay = if quiet_rounds < QUIET_ROUNDS_MAX {
@@ -92,23 +92,23 @@ impl Device {
 
     /// Dials a peer unless a connection exists, even an unauthenticated one. Returns whether the peer is newly
     /// connected.
-    async fn reach(&self, peer: &PeerAddress) -> bool {
+    async fn connect(&self, peer: &PeerAddress) -> bool {
         if self.published.node.lock().peers.entered(&peer.id).is_some() {
             return false;
         }
         // The connection is registered before the handshake, which follows below.
-        let dialled = self.endpoint.connect_once(peer, &self.key, Dialect::Keyless).await;
-        let Ok(connection) = dialled else { return false };
-        if !self.enter(&connection, DialledBy::Us) {
+        let dialed = self.endpoint.connect_once(peer, &self.key, Dialect::Keyless).await;
+        let Ok(connection) = dialed else { return false };
+        if !self.enter(&connection, DialedBy::Us) {
             return false;
         }
-        if self.habits.speaks_early {
+        if self.profile.speaks_early {
             changes::send_all(&self.published, peer.id).await;
         }
         sleep(CONFLICT_DELAY).await;
         match self.authenticate(&connection).await {
             Ok(()) => self.begin(connection),
-            Err(error) => refuse(&connection, &error),
+            Err(error) => reject(&connection, &error),
         }
     }
 
@@ -123,27 +123,27 @@ impl Device {
     async fn accept(&self) {
         while let Some(incoming) = self.endpoint.quic().accept().await {
             let Ok(connection) = incoming.await else { continue };
-            if !self.enter(&connection, DialledBy::Peer) {
+            if !self.enter(&connection, DialedBy::Peer) {
                 continue;
             }
             match greeting::accept(&connection, &self.key, Dialect::Named).await {
                 Ok(()) => self.begin(connection),
-                Err(error) => refuse(&connection, &error),
+                Err(error) => reject(&connection, &error),
             };
         }
     }
 
     /// Of two connections to a peer, keeps the one dialed by the lower endpoint ID. Returns
     /// whether the new connection was kept.
-    fn enter(&self, connection: &Connection, dialled_by: DialledBy) -> bool {
+    fn enter(&self, connection: &Connection, dialed_by: DialedBy) -> bool {
         let peer = connection.remote_id();
         let is_lower = self.endpoint.id().as_bytes() < peer.as_bytes();
-        let stays = is_lower == (dialled_by == DialledBy::Us);
-        let (code, reason) = CONFLICTS[match (dialled_by, stays) {
-            (DialledBy::Us, true) => 0,
-            (DialledBy::Us, false) => 1,
-            (DialledBy::Peer, true) => 2,
-            (DialledBy::Peer, false) => 3,
+        let stays = is_lower == (dialed_by == DialedBy::Us);
+        let (code, reason) = CONFLICTS[match (dialed_by, stays) {
+            (DialedBy::Us, true) => 0,
+            (DialedBy::Us, false) => 1,
+            (DialedBy::Peer, true) => 2,
+            (DialedBy::Peer, false) => 3,
         }];
         let mut node = self.published.node.lock();
         if let Some(other) = node.peers.entered(&peer) {
@@ -153,7 +153,7 @@ impl Device {
                 return false;
             }
         }
-        node.peers.enter(connection.clone(), self.habits.speaks_early);
+        node.peers.enter(connection.clone(), self.profile.speaks_early);
         drop(node);
         self.published.spawn(self.clone().watch(connection.clone()));
         true
@@ -161,7 +161,7 @@ impl Device {
 
     /// Waits for a connection to close, and closes it at its maximum age.
     async fn watch(self, connection: Connection) {
-        if timeout(self.habits.connection_age_max, connection.closed()).await.is_err() {
+        if timeout(self.profile.connection_age_max, connection.closed()).await.is_err() {
             connection.close(0_u32.into(), b"disconnecting");
         }
         self.published.node.lock().peers.remove_only(&connection);
@@ -171,15 +171,15 @@ impl Device {
     /// Starts syncing with an authenticated peer.
     fn begin(&self, connection: Connection) -> bool {
         let peer = connection.remote_id();
-        self.published.node.lock().peers.greet(&connection);
-        self.published.spawn(changes::greet(self.published.clone(), peer));
+        self.published.node.lock().peers.mark_authenticated(&connection);
+        self.published.spawn(changes::initial_push(self.published.clone(), peer));
         let published = self.published.clone();
         self.published.spawn(async move { published.read_streams(&connection).await });
         true
     }
 }
 
-fn refuse(connection: &Connection, error: &(dyn Error + 'static)) -> bool {
+fn reject(connection: &Connection, error: &(dyn Error + 'static)) -> bool {
     tracing::debug!(error, "failed to authenticate peer");
     connection.close(CLOSE_AUTH_FAILED.into(), b"authentication failed");
     false

@@ -26,7 +26,7 @@ pub(super) struct Library {
     pub(super) published: ReleasedPeer,
     pub(super) endpoint: MeshEndpoint,
     pub(super) key: FormationKey,
-    pub(super) habits: PeatMesh,
+    pub(super) profile: PeatMesh,
     pub(super) config: Arc<NodeConfig>,
 }
 
@@ -60,8 +60,8 @@ impl Library {
     }
 
     async fn connect(&self, peer: &PeerAddress) -> Result<Connection, LinkError> {
-        if self.habits.dialect != Dialect::Unversioned {
-            return self.endpoint.connect_once(peer, &self.key, self.habits.dialect).await;
+        if self.profile.dialect != Dialect::Unversioned {
+            return self.endpoint.connect_once(peer, &self.key, self.profile.dialect).await;
         }
         let connection = self.endpoint.connect_once(peer, &self.key, Dialect::Keyless).await?;
         let (_send, mut receive) = connection.open_bi().await?;
@@ -75,14 +75,14 @@ impl Library {
         while let Some(incoming) = self.endpoint.quic().accept().await {
             let node = self.clone();
             self.published.spawn(async move {
-                if let Some(connection) = node.greet(incoming).await {
+                if let Some(connection) = node.authenticate(incoming).await {
                     node.keep(connection).await;
                 }
             });
         }
     }
 
-    async fn greet(&self, incoming: Incoming) -> Option<Connection> {
+    async fn authenticate(&self, incoming: Incoming) -> Option<Connection> {
         let connection = incoming.await.ok()?;
         let peer = connection.remote_id();
         let certified = self.config.certified.as_ref();
@@ -90,7 +90,7 @@ impl Library {
             connection.close(CLOSE_CERTIFICATE_REQUIRED.into(), b"certificate required");
             return None;
         }
-        if let Err(error) = greeting::accept(&connection, &self.key, self.habits.dialect).await {
+        if let Err(error) = greeting::accept(&connection, &self.key, self.profile.dialect).await {
             tracing::debug!(%error, "failed to accept peer");
             connection.close(CLOSE_AUTH_FAILED.into(), b"formation auth failed");
             return None;
@@ -103,7 +103,7 @@ impl Library {
         let peer = connection.remote_id();
         self.published.node.lock().peers.enter(connection.clone(), true);
         let _entry = Entry(self.published.clone(), connection.clone());
-        if self.habits.pushes {
+        if self.profile.pushes {
             let published = self.published.clone();
             self.published.spawn(async move {
                 published.offer_all(&peer).await;
@@ -115,7 +115,7 @@ impl Library {
 
     /// Offers all documents to each peer in turn, so a peer that accepts no streams blocks the remaining peers.
     async fn poll(&self) {
-        if !self.habits.polls {
+        if !self.profile.polls {
             return;
         }
         let mut ticks = interval(self.config.pacing.poll_interval());
@@ -133,13 +133,13 @@ impl Library {
         let mut events = self.published.events();
         loop {
             match events.recv().await {
-                Ok(Event::Stored { key, is_own: true }) if self.habits.pushes => {
+                Ok(Event::Stored { key, is_own: true }) if self.profile.pushes => {
                     self.published.offer_to_all(&key).await;
                 }
-                Ok(Event::Deleted(tombstone)) if self.habits.pushes => {
-                    self.published.spread(&tombstone, None).await;
+                Ok(Event::Deleted(tombstone)) if self.profile.pushes => {
+                    self.published.propagate(&tombstone, None).await;
                 }
-                Ok(Event::Asked) => self.published.ask_for_everything().await,
+                Ok(Event::FullSyncRequested) => self.published.request_full_sync().await,
                 // The next poll covers missed events.
                 _ => {}
             }

@@ -45,11 +45,11 @@ pub(super) async fn run_library(
     endpoint: MeshEndpoint,
     key: FormationKey,
     config: Arc<NodeConfig>,
-    habits: PeatMesh,
+    profile: PeatMesh,
 ) {
     let published = ReleasedPeer { node, has_channels: false, offline: CancellationToken::new() };
     let _offline = Offline(published.clone());
-    Library { published, endpoint, key, config, habits }.run().await;
+    Library { published, endpoint, key, config, profile }.run().await;
 }
 
 /// Runs a peat-protocol device until the future is dropped, which closes all of its connections.
@@ -58,11 +58,11 @@ pub(super) async fn run_device(
     endpoint: MeshEndpoint,
     key: FormationKey,
     config: Arc<NodeConfig>,
-    habits: PeatProtocol,
+    profile: PeatProtocol,
 ) {
     let published = ReleasedPeer { node, has_channels: true, offline: CancellationToken::new() };
     let _offline = Offline(published.clone());
-    Device { published, endpoint, key, habits, ended: Arc::default() }.run(&config.peers).await;
+    Device { published, endpoint, key, profile, ended: Arc::default() }.run(&config.peers).await;
 }
 
 /// The behavior that all imitated library versions share. Cheap to clone.
@@ -80,7 +80,7 @@ struct Offline(ReleasedPeer);
 impl Drop for Offline {
     fn drop(&mut self) {
         self.0.offline.cancel();
-        self.0.node.lock().peers.hang_up();
+        self.0.node.lock().peers.disconnect_all();
     }
 }
 
@@ -118,21 +118,21 @@ impl ReleasedPeer {
         drop(receive);
         self.node.lock().count_received(frame_bytes(&frame));
         if frame.kind != FrameKind::SyncBatch {
-            return self.work_on(&peer, &frame).await;
+            return self.process(&peer, &frame).await;
         }
         match SyncBatch::decode(&frame.payload) {
             Ok(batch) => {
                 for entry in &batch.entries {
-                    self.work_on(&peer, entry).await;
+                    self.process(&peer, entry).await;
                 }
             }
             Err(error) => self.node.lock().malformed(&frame.key, &error),
         }
     }
 
-    async fn work_on(&self, peer: &EndpointId, frame: &Frame) {
-        let answer = self.node.lock().take(peer, frame);
-        match answer {
+    async fn process(&self, peer: &EndpointId, frame: &Frame) {
+        let reply = self.node.lock().take(peer, frame);
+        match reply {
             Reaction::Nothing => {}
             Reaction::Frame(frame) => {
                 // The reply is lost if the peer has no entry.
@@ -141,7 +141,7 @@ impl ReleasedPeer {
                 }
             }
             Reaction::Everything => self.send_everything(peer).await,
-            Reaction::PassOn(tombstone) => self.spread(&tombstone, Some(peer)).await,
+            Reaction::PassOn(tombstone) => self.propagate(&tombstone, Some(peer)).await,
         }
     }
 
@@ -234,7 +234,7 @@ impl ReleasedPeer {
     }
 
     /// Sends a tombstone to every peer but its sender, unless the tombstone is directional.
-    async fn spread(&self, tombstone: &Tombstone, from: Option<&EndpointId>) {
+    async fn propagate(&self, tombstone: &Tombstone, from: Option<&EndpointId>) {
         if matches!(tombstone.direction, Direction::UpOnly | Direction::DownOnly) {
             return;
         }
@@ -246,7 +246,7 @@ impl ReleasedPeer {
         }
     }
 
-    async fn ask_for_everything(&self) {
+    async fn request_full_sync(&self) {
         for peer in self.node.connected_peers() {
             self.send(&peer, negentropy::empty_init()).await;
         }

@@ -35,7 +35,7 @@ pub(in crate::node) struct Peer {
 struct Entry {
     connection: Connection,
     /// Whether documents may be sent.
-    is_greeted: bool,
+    is_authenticated: bool,
 }
 
 impl Entry {
@@ -65,16 +65,16 @@ impl Peers {
     }
 
     /// Makes a connection the peer's current one, replacing any other.
-    pub(super) fn enter(&mut self, connection: Connection, is_greeted: bool) {
+    pub(super) fn enter(&mut self, connection: Connection, is_authenticated: bool) {
         let peer = self.peer(&connection.remote_id());
-        peer.entry = Some(Entry { connection, is_greeted });
+        peer.entry = Some(Entry { connection, is_authenticated });
     }
 
     /// Allows sending documents on a connection, if that is still the peer's current connection.
-    pub(super) fn greet(&mut self, connection: &Connection) {
+    pub(super) fn mark_authenticated(&mut self, connection: &Connection) {
         let entry = self.peer(&connection.remote_id()).entry.as_mut();
         if let Some(entry) = entry.filter(|entry| entry.uses(connection)) {
-            entry.is_greeted = true;
+            entry.is_authenticated = true;
         }
     }
 
@@ -94,7 +94,7 @@ impl Peers {
     }
 
     /// Drops all connections. A connection closes unless another task holds it.
-    pub(super) fn hang_up(&mut self) {
+    pub(super) fn disconnect_all(&mut self) {
         for peer in self.known.values_mut() {
             peer.entry = None;
             peer.states.clear();
@@ -111,7 +111,7 @@ impl Peers {
     /// Returns the connection on which a peer is sent documents.
     pub(super) fn connection(&self, id: &EndpointId) -> Option<Connection> {
         let entry = self.known.get(id)?.entry.as_ref()?;
-        (entry.is_greeted && entry.is_alive()).then(|| entry.connection.clone())
+        (entry.is_authenticated && entry.is_alive()).then(|| entry.connection.clone())
     }
 
     /// Returns the peers that have a connection, and so are sent documents.

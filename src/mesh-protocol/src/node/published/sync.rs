@@ -68,7 +68,7 @@ impl Replica {
             }
             FrameKind::StateSnapshot => self.take_snapshot(frame),
             FrameKind::Tombstone => match Tombstone::decode(&frame.payload) {
-                Ok(tombstone) if self.bury(tombstone.clone()) => {
+                Ok(tombstone) if self.store_tombstone(tombstone.clone()) => {
                     return Reaction::PassOn(tombstone);
                 }
                 Ok(_) => {}
@@ -76,7 +76,7 @@ impl Replica {
             },
             FrameKind::TombstoneBatch => match Tombstone::decode_batch(&frame.payload) {
                 Ok(tombstones) => tombstones.into_iter().for_each(|tombstone| {
-                    self.bury(tombstone);
+                    self.store_tombstone(tombstone);
                 }),
                 Err(error) => self.malformed(&frame.key, &error),
             },
@@ -116,8 +116,8 @@ impl Replica {
             self.malformed(key, &error);
             return None;
         }
-        let answer = document.sync().generate_sync_message(state);
-        if answer.is_none() {
+        let reply = document.sync().generate_sync_message(state);
+        if reply.is_none() {
             // Both sides are in sync. Everything but the shared heads is reset.
             let shared_heads = std::mem::take(&mut state.shared_heads);
             *state = State { shared_heads, ..State::new() };
@@ -125,7 +125,7 @@ impl Replica {
         self.acknowledge(*from, key, &their_heads);
         self.counts.stored += 1;
         self.stored(key, false);
-        let payload = Bytes::from(answer?.encode());
+        let payload = Bytes::from(reply?.encode());
         Some(Frame { key: key.clone(), kind: FrameKind::DeltaSync, payload })
     }
 

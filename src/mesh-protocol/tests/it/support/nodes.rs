@@ -34,13 +34,13 @@ pub fn put(node: &NodeHandle, key: &str, fields: Value) {
 }
 
 pub async fn linked(first: &NodeHandle, second: &NodeHandle) {
-    let look = async || (first.connected_peers().len(), second.connected_peers().len());
-    until("linking", look, |peers| *peers == (1, 1)).await;
+    let probe = async || (first.connected_peers().len(), second.connected_peers().len());
+    until("linking", probe, |peers| *peers == (1, 1)).await;
 }
 
 /// Waits until both devices have the same documents and tombstones; returns the documents.
 pub async fn converged(first: &NodeHandle, second: &NodeHandle) -> BTreeMap<String, DocumentState> {
-    let look = async || {
+    let probe = async || {
         let (ours, theirs) = (first.documents(), second.documents());
         let keys = |node: &NodeHandle| -> Vec<String> {
             node.tombstones().iter().map(|tombstone| tombstone.document_key()).collect()
@@ -53,6 +53,6 @@ pub async fn converged(first: &NodeHandle, second: &NodeHandle) -> BTreeMap<Stri
             .collect();
         (different, keys(first) == keys(second), first.status(), second.status())
     };
-    until("convergence", look, |seen| seen.0.is_empty() && seen.1).await;
+    until("convergence", probe, |seen| seen.0.is_empty() && seen.1).await;
     first.documents()
 }
