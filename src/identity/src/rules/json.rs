@@ -19,37 +19,37 @@ const PATH_BYTES_MAX: usize = 256;
 pub struct Written {
     /// True if all of these conditions are true.
     #[serde(skip_serializing_if = "Option::is_none")]
-    all: Option<Vec<Written>>,
+    pub all: Option<Vec<Written>>,
     /// True if at least one of these conditions is true.
     #[serde(skip_serializing_if = "Option::is_none")]
-    any: Option<Vec<Written>>,
+    pub any: Option<Vec<Written>>,
     /// True if this condition is false. A test of a missing claim is neither true nor false.
     #[serde(skip_serializing_if = "Option::is_none")]
-    not: Option<Box<Written>>,
+    pub not: Option<Box<Written>>,
     /// The claim to test, such as `realm_access.roles`. A list passes if one of its values does.
     #[serde(skip_serializing_if = "Option::is_none")]
-    claim: Option<String>,
+    pub claim: Option<String>,
     /// The claim equals this string, number or boolean. Case-sensitive.
     #[serde(skip_serializing_if = "Option::is_none")]
-    equals: Option<Value>,
+    pub equals: Option<Value>,
     /// The claim is one of these values.
     #[serde(skip_serializing_if = "Option::is_none")]
-    one_of: Option<Vec<Value>>,
+    pub one_of: Option<Vec<Value>>,
     /// The claim starts with this string.
     #[serde(skip_serializing_if = "Option::is_none")]
-    starts_with: Option<String>,
+    pub starts_with: Option<String>,
     /// The claim ends with this string.
     #[serde(skip_serializing_if = "Option::is_none")]
-    ends_with: Option<String>,
+    pub ends_with: Option<String>,
     /// The claim is greater than or equal to this number.
     #[serde(skip_serializing_if = "Option::is_none")]
-    at_least: Option<f64>,
+    pub at_least: Option<f64>,
     /// The claim is less than or equal to this number.
     #[serde(skip_serializing_if = "Option::is_none")]
-    at_most: Option<f64>,
+    pub at_most: Option<f64>,
     /// The claim has any value. Only `true` is allowed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    present: Option<bool>,
+    pub present: Option<bool>,
 }
 
 /// Why a condition is malformed. The message locates the malformed part, as in `all[1]: …`.
