@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use peat_gateway_cluster::backup::{self, Backup, RecoverOptions, Survey};
+use peat_gateway_cluster::backup::{self, Backup, Inspection, RecoverOptions, Survey};
 use peat_gateway_config::path_argument;
 use serde_json::{Value, json};
 
 use super::output::{Column, Format};
 use super::progress::Meter;
-use super::snapshot::{operator, shown};
+use super::snapshot::{inspected, operator, shown};
 use super::{Exit, Failure, output};
 
 /// Maximum number of entries to list individually. The rest are only counted.
@@ -73,12 +73,7 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
             Some(file) => {
                 let mut meter = Meter::new("inspecting");
                 let inspection = backup::inspect(file, &mut |progress| meter.show(progress))?;
-                let text = format!(
-                    "the snapshot ends at index {} of cluster {}; all later writes will be lost\n",
-                    inspection.applied_index,
-                    inspection.cluster_id.map(hex::encode).unwrap_or_default()
-                );
-                output::write(&text)?;
+                output::write(&describe_snapshot(format, &inspection))?;
                 inspection.state_hash.to_string()
             }
             None => {
@@ -102,6 +97,18 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
     let mut meter = Meter::new("recovering");
     let made = backup::recover(&data_dir, &options, &operator(), &mut |p| meter.show(p))?;
     Ok(output::write(&shown(format, &made, &data_dir, restore_options))?)
+}
+
+/// Describes the snapshot that a recovery would use. The JSON is that of `snapshot inspect`.
+fn describe_snapshot(format: Format, inspection: &Inspection) -> String {
+    match format {
+        Format::Json => inspected(format, inspection),
+        Format::Table => format!(
+            "the snapshot ends at index {} of cluster {}; all later writes will be lost\n",
+            inspection.applied_index,
+            inspection.cluster_id.map(hex::encode).unwrap_or_default()
+        ),
+    }
 }
 
 fn surveyed(format: Format, survey: &Survey) -> String {
@@ -187,4 +194,36 @@ fn survey_json(survey: &Survey) -> Value {
         "kept_index": survey.kept_index,
         "kept_hash": survey.kept_hash.to_string(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_state::ids::Hash32;
+
+    use super::*;
+
+    /// The sentence for tables used to be printed in either format.
+    #[test]
+    fn snapshot_is_described_in_the_selected_format() {
+        let inspection = Inspection {
+            format: 1,
+            cluster_id: Some([1; 16]),
+            applied_index: 42,
+            applied_term: 2,
+            members: Vec::new(),
+            state_hash: Hash32([7; 32]),
+            command_version: None,
+            seal_domain: None,
+            origin: None,
+            clock_ms: 0,
+            rows: 0,
+            spaces: Vec::new(),
+            bytes: 0,
+        };
+        let json: Value =
+            serde_json::from_str(&describe_snapshot(Format::Json, &inspection)).unwrap();
+        assert_eq!(json["applied_index"], 42);
+        assert_eq!(json["state_hash"], "07".repeat(32));
+        assert!(describe_snapshot(Format::Table, &inspection).contains("ends at index 42"));
+    }
 }

@@ -17,8 +17,7 @@ use peat_gateway_cluster::backup::{self, Backup, Operator};
 use peat_gateway_config::{Environment, Process, path_argument};
 use rustix::process::getuid;
 
-use self::report::inspected;
-pub(super) use self::report::shown;
+pub(super) use self::report::{inspected, shown};
 use self::save::{STDOUT, save};
 use super::progress::Meter;
 use super::{Connection, Failure, output};

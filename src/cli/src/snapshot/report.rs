@@ -43,7 +43,7 @@ const MADE: &[Column] = &[
 ];
 
 /// Renders a summary of a snapshot.
-pub(super) fn inspected(format: Format, inspection: &Inspection) -> String {
+pub(crate) fn inspected(format: Format, inspection: &Inspection) -> String {
     let record = inspection_json(inspection);
     let list = |name: &str| record.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
     match format {
