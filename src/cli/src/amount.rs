@@ -3,16 +3,9 @@
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-/// Time units in milliseconds, with their accepted names. The first name is used for output.
-const PERIODS: &[(u64, &[&str])] = &[
-    (365 * DAY_MS, &["y", "year", "years"]),
-    (7 * DAY_MS, &["w", "week", "weeks"]),
-    (DAY_MS, &["d", "day", "days"]),
-    (3_600_000, &["h", "hour", "hours"]),
-    (60_000, &["m", "min", "minute", "minutes"]),
-    (1000, &["s", "sec", "second", "seconds"]),
-    (1, &["ms"]),
-];
+/// The time units that are used for output, largest first, in milliseconds.
+const OUTPUT_UNITS: &[(u64, &str)] =
+    &[(DAY_MS, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s"), (1, "ms")];
 /// Size units in bytes, with their accepted names.
 const SIZES: &[(u64, &[&str])] = &[
     (1, &["", "b", "byte", "bytes"]),
@@ -26,6 +19,8 @@ const SIZES: &[(u64, &[&str])] = &[
     (1_000_000_000_000, &["tb"]),
 ];
 const DAY_MS: u64 = 24 * 3600 * 1000;
+const WEEK_MS: u64 = 7 * DAY_MS;
+const YEAR_MS: u64 = 365 * DAY_MS;
 
 /// Parses a duration into milliseconds. A number without a unit means days.
 ///
@@ -48,8 +43,24 @@ fn period(text: &str, unit_ms: u64) -> Result<u64, String> {
         "expected a number followed by s, m (minutes), h, d, w or y, such as 12h or 30d".to_owned()
     };
     let (number, unit) = split(text).ok_or_else(wrong)?;
-    let unit_ms = if unit.is_empty() { Some(unit_ms) } else { find(PERIODS, &unit) };
+    let unit_ms = if unit.is_empty() { Some(unit_ms) } else { time_unit_ms(&unit) };
     unit_ms.and_then(|unit| number.checked_mul(unit)).ok_or_else(wrong)
+}
+
+/// Returns the length of a time unit. Months are rejected because their length varies, and so are units below a
+/// millisecond, which the API can't represent.
+fn time_unit_ms(unit: &str) -> Option<u64> {
+    // humantime would also accept fractions and sums, such as 1.5d and 1d12h.
+    if !unit.bytes().all(|byte| byte.is_ascii_alphabetic()) {
+        return None;
+    }
+    let length = humantime::parse_duration(&format!("1{unit}")).ok()?;
+    match u64::try_from(length.as_millis()).ok()? {
+        ms @ 1..=WEEK_MS => Some(ms),
+        // humantime's year has 365.25 days.
+        YEAR_MS.. => Some(YEAR_MS),
+        _ => None,
+    }
 }
 
 /// Parses a timestamp into Unix milliseconds. A time without an offset is UTC, as in table output.
@@ -72,7 +83,7 @@ pub(super) fn moment(text: &str) -> Result<u64, String> {
 /// # Errors
 /// The text is not a size. The message completes "invalid value: …".
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
-    let size = split(text).and_then(|(number, unit)| number.checked_mul(find(SIZES, &unit)?));
+    let size = split(text).and_then(|(number, unit)| number.checked_mul(size_unit_bytes(&unit)?));
     size.ok_or_else(|| {
         "expected a number followed by KiB, MiB, GiB, kB, MB or GB, such as 512MiB".to_owned()
     })
@@ -86,8 +97,8 @@ fn split(text: &str) -> Option<(u64, String)> {
     Some((number.parse().ok()?, unit.trim().to_ascii_lowercase()))
 }
 
-fn find(units: &[(u64, &[&str])], name: &str) -> Option<u64> {
-    units.iter().find(|(_, names)| names.contains(&name)).map(|(size, _)| *size)
+fn size_unit_bytes(name: &str) -> Option<u64> {
+    SIZES.iter().find(|(_, names)| names.contains(&name)).map(|(size, _)| *size)
 }
 
 /// Formats a duration in the largest unit, up to days, that divides it evenly. Zero means unlimited.
@@ -95,24 +106,20 @@ pub(super) fn shown_period(ms: u64) -> String {
     if ms == 0 {
         return "unlimited".to_owned();
     }
-    let unit = PERIODS.iter().find(|(size, _)| *size <= DAY_MS && ms.is_multiple_of(*size));
-    let (size, names) = unit.expect("every duration is a multiple of one millisecond");
-    format!("{}{}", ms / size, names.first().copied().unwrap_or_default())
+    let unit = OUTPUT_UNITS.iter().find(|(size, _)| ms.is_multiple_of(*size));
+    let (size, name) = unit.expect("every duration is a multiple of one millisecond");
+    format!("{}{name}", ms / size)
 }
 
 /// Formats Unix milliseconds as an RFC 3339 timestamp. Zero means never.
 pub(super) fn shown_time(ms: u64) -> String {
-    let seconds = i64::try_from(ms / 1000).unwrap_or(i64::MAX);
-    match OffsetDateTime::from_unix_timestamp(seconds) {
-        Ok(_) if ms == 0 => "never".to_owned(),
-        Ok(at) => {
-            let (year, month, day) = (at.year(), u8::from(at.month()), at.day());
-            let (hour, minute, second) = at.to_hms();
-            format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
-        }
-        // Outside the supported date range.
-        Err(_) => ms.to_string(),
+    if ms == 0 {
+        return "never".to_owned();
     }
+    let seconds = i64::try_from(ms / 1000).unwrap_or(i64::MAX);
+    let at = OffsetDateTime::from_unix_timestamp(seconds).ok();
+    // A timestamp outside the supported date range is shown as a number.
+    at.and_then(|at| at.format(&Rfc3339).ok()).unwrap_or_else(|| ms.to_string())
 }
 
 #[cfg(test)]
@@ -147,7 +154,7 @@ mod tests {
             assert_eq!(days(text), Ok(ms), "{text}");
         }
         assert_eq!((milliseconds("500"), milliseconds("1h")), (Ok(500), Ok(3_600_000)));
-        for text in ["", "d", "-1", "1.5d", "30x", "99999999999999999y", "1d12h"] {
+        for text in ["", "d", "-1", "1.5d", "30x", "99999999999999999y", "1d12h", "1month", "5ns"] {
             assert!(days(text).unwrap_err().contains("30d"), "{text}");
         }
         for (ms, text) in
