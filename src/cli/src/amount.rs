@@ -27,7 +27,7 @@ const YEAR_MS: u64 = 365 * DAY_MS;
 /// # Errors
 /// The text is not a duration. The message completes "invalid value: …".
 pub(super) fn days(text: &str) -> Result<u64, String> {
-    period(text, DAY_MS)
+    duration(text, DAY_MS)
 }
 
 /// Parses a duration into milliseconds. A number without a unit means milliseconds.
@@ -35,16 +35,16 @@ pub(super) fn days(text: &str) -> Result<u64, String> {
 /// # Errors
 /// The text is not a duration. The message completes "invalid value: …".
 pub(super) fn milliseconds(text: &str) -> Result<u64, String> {
-    period(text, 1)
+    duration(text, 1)
 }
 
-fn period(text: &str, unit_ms: u64) -> Result<u64, String> {
-    let wrong = || {
+fn duration(text: &str, unit_ms: u64) -> Result<u64, String> {
+    let invalid = || {
         "expected a number followed by s, m (minutes), h, d, w or y, such as 12h or 30d".to_owned()
     };
-    let (number, unit) = split(text).ok_or_else(wrong)?;
+    let (number, unit) = split(text).ok_or_else(invalid)?;
     let unit_ms = if unit.is_empty() { Some(unit_ms) } else { time_unit_ms(&unit) };
-    unit_ms.and_then(|unit| number.checked_mul(unit)).ok_or_else(wrong)
+    unit_ms.and_then(|unit| number.checked_mul(unit)).ok_or_else(invalid)
 }
 
 /// Returns the length of a time unit. Months are rejected because their length varies, and so are units below a
@@ -67,13 +67,13 @@ fn time_unit_ms(unit: &str) -> Option<u64> {
 ///
 /// # Errors
 /// The text is not a date or time. The message completes "invalid value: …".
-pub(super) fn moment(text: &str) -> Result<u64, String> {
+pub(super) fn timestamp(text: &str) -> Result<u64, String> {
     let text = text.trim().to_ascii_uppercase().replace('/', "-").replace("UTC", "Z");
     let text = text.replacen(' ', "T", 1).replace(' ', "");
-    let endings = ["", "Z", ":00Z", "T00:00:00Z"];
-    let read = endings
+    let suffixes = ["", "Z", ":00Z", "T00:00:00Z"];
+    let read = suffixes
         .iter()
-        .find_map(|ending| OffsetDateTime::parse(&format!("{text}{ending}"), &Rfc3339).ok());
+        .find_map(|suffix| OffsetDateTime::parse(&format!("{text}{suffix}"), &Rfc3339).ok());
     read.and_then(|at| u64::try_from(at.unix_timestamp_nanos() / 1_000_000).ok())
         .ok_or_else(|| "expected the year first, such as 2026-03-01, '2026-03-01 14:30' (UTC) or 2026-03-01T14:30:00+01:00".to_owned())
 }
@@ -102,7 +102,7 @@ fn size_unit_bytes(name: &str) -> Option<u64> {
 }
 
 /// Formats a duration in the largest unit, up to days, that divides it evenly. Zero means unlimited.
-pub(super) fn shown_period(ms: u64) -> String {
+pub(super) fn format_duration(ms: u64) -> String {
     if ms == 0 {
         return "unlimited".to_owned();
     }
@@ -112,7 +112,7 @@ pub(super) fn shown_period(ms: u64) -> String {
 }
 
 /// Formats Unix milliseconds as an RFC 3339 timestamp. Zero means never.
-pub(super) fn shown_time(ms: u64) -> String {
+pub(super) fn format_timestamp(ms: u64) -> String {
     if ms == 0 {
         return "never".to_owned();
     }
@@ -134,9 +134,9 @@ mod tests {
             "1970-01-02t00:00:00z",
             "1970-01-02 01:00:00 +01:00",
         ] {
-            assert_eq!(moment(text), Ok(DAY_MS), "{text}");
+            assert_eq!(timestamp(text), Ok(DAY_MS), "{text}");
         }
-        assert!(moment("02/01/1970").unwrap_err().contains("year first"));
+        assert!(timestamp("02/01/1970").unwrap_err().contains("year first"));
     }
 
     #[test]
@@ -160,7 +160,7 @@ mod tests {
         for (ms, text) in
             [(30 * DAY_MS, "30d"), (DAY_MS / 2, "12h"), (1500, "1500ms"), (0, "unlimited")]
         {
-            assert_eq!(shown_period(ms), text);
+            assert_eq!(format_duration(ms), text);
         }
     }
 
@@ -182,8 +182,8 @@ mod tests {
 
     #[test]
     fn timestamps_are_formatted_as_dates() {
-        assert_eq!(shown_time(1_767_225_600_999), "2026-01-01T00:00:00Z");
-        assert_eq!(shown_time(0), "never");
-        assert_eq!(shown_time(u64::MAX), u64::MAX.to_string());
+        assert_eq!(format_timestamp(1_767_225_600_999), "2026-01-01T00:00:00Z");
+        assert_eq!(format_timestamp(0), "never");
+        assert_eq!(format_timestamp(u64::MAX), u64::MAX.to_string());
     }
 }

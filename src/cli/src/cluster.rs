@@ -190,27 +190,27 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 /// Resolves a node name or ID to the ID.
-async fn node_id(session: &Session, meant: &str) -> Result<String, Failure> {
-    if meant.len() == 16 && meant.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Ok(meant.to_ascii_lowercase());
+async fn node_id(session: &Session, name: &str) -> Result<String, Failure> {
+    if name.len() == 16 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Ok(name.to_ascii_lowercase());
     }
     let cluster = session.client.call(Call::get(&["cluster"])).await?.body;
     let nodes = cluster.get("nodes").and_then(Value::as_array).cloned().unwrap_or_default();
     let ids: Vec<String> = nodes
         .iter()
-        .filter(|node| node.get("name").and_then(Value::as_str) == Some(meant))
+        .filter(|node| node.get("name").and_then(Value::as_str) == Some(name))
         .filter_map(|node| node.get("node_id").and_then(Value::as_str).map(str::to_owned))
         .collect();
     match ids.as_slice() {
         [id] => Ok(id.clone()),
         [] => Err(Failure::new(
             Exit::NotFound,
-            format!("no member is named {meant:?}; see `peat-gateway cluster status`"),
+            format!("no member is named {name:?}; see `peat-gateway cluster status`"),
         )),
         several => Err(Failure::new(
             Exit::Refused,
             format!(
-                "several members are named {meant:?}; specify one by ID: {}",
+                "several members are named {name:?}; specify one by ID: {}",
                 several.join(", ")
             ),
         )),
@@ -254,10 +254,10 @@ fn held(cluster: &Value) -> String {
     if restored["held"] != true {
         return String::new();
     }
-    let as_of = restored["as_of"].as_u64().map_or_else(|| "-".to_owned(), amount::shown_time);
+    let as_of = restored["as_of"].as_u64().map_or_else(|| "-".to_owned(), amount::format_timestamp);
     let unknown = restored["unknown"].as_array().into_iter().flatten();
     let lines: String =
-        unknown.map(|what| format!("  {}\n", output::cell_whole(Some(what)))).collect();
+        unknown.map(|what| format!("  {}\n", output::full_cell(Some(what)))).collect();
     format!(
         "restored from a backup as of {as_of}: delivery and mesh observation are paused until `peat-gateway cluster \
          release`. The backup doesn't record:\n{lines}"
@@ -267,7 +267,7 @@ fn held(cluster: &Value) -> String {
 /// Returns the nodes' problems, one per line.
 fn problems(nodes: &[Value]) -> String {
     let wrong = nodes.iter().filter(|node| node["problem"].is_string()).map(|node| {
-        let text = |field: &str| output::cell_whole(node.get(field));
+        let text = |field: &str| output::full_cell(node.get(field));
         format!("node {}: {}\n", text("node_id"), text("problem"))
     });
     let lines: String = wrong.collect();

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::Value;
 
-use super::output::{self, Column, Format, cell_whole};
+use super::output::{self, Column, Format, full_cell};
 use super::overview::with;
 use super::{Call, Failure, Session};
 
@@ -33,14 +33,14 @@ pub(super) async fn show(
 
 /// Renders gaps as paragraphs, because a table would truncate keys and remedies.
 fn describe_gaps(formation: &Value) -> String {
-    let [org, app] = ["org_id", "app_id"].map(|field| cell_whole(formation.get(field)));
+    let [org, app] = ["org_id", "app_id"].map(|field| full_cell(formation.get(field)));
     let gaps = formation["gaps"].as_array().map_or(&[][..], Vec::as_slice);
     let mut text = String::new();
     for gap in gaps {
-        writeln!(text, "\n{org}/{app}: {}", cell_whole(gap.get("reason"))).ok();
+        writeln!(text, "\n{org}/{app}: {}", full_cell(gap.get("reason"))).ok();
         for field in ["document", "device", "detail", "remedy"] {
             if !gap[field].is_null() {
-                writeln!(text, "  {field:8}  {}", cell_whole(gap.get(field))).ok();
+                writeln!(text, "  {field:8}  {}", full_cell(gap.get(field))).ok();
             }
         }
     }

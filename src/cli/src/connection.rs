@@ -72,13 +72,13 @@ impl Connection {
             file.map_err(|why| CallError::Usage(format!("the variable {name} is {why}")))
         };
         // Inside a node's container, the node's own variables specify how to reach it.
-        let own_certificate = match self.url.is_empty() && variable("PEAT_URL").is_none() {
+        let local_certificate = match self.url.is_empty() && variable("PEAT_URL").is_none() {
             true => named_file("PEAT_TLS_CERT")?,
             false => None,
         };
-        let own_url = own_url(variable("PEAT_GATEWAY_BIND"), own_certificate.is_some());
+        let local_url = local_url(variable("PEAT_GATEWAY_BIND"), local_certificate.is_some());
         let given = match self.url.is_empty() {
-            true => variable("PEAT_URL").unwrap_or(&own_url).to_owned(),
+            true => variable("PEAT_URL").unwrap_or(&local_url).to_owned(),
             false => self.url.join(","),
         };
         let urls: Vec<String> = unquoted(&given)
@@ -87,19 +87,19 @@ impl Connection {
             .filter(|url| !url.is_empty())
             .collect();
         let token = match (self.token, self.token_file, variable("PEAT_ADMIN_TOKEN")) {
-            (Some(token), ..) => Some(usable_token(&token)?),
-            (None, Some(file), _) => Some(token_in(environment, &file)?),
-            (None, None, Some(token)) => Some(usable_token(token)?),
+            (Some(token), ..) => Some(parse_token(&token)?),
+            (None, Some(file), _) => Some(read_token(environment, &file)?),
+            (None, None, Some(token)) => Some(parse_token(token)?),
             (None, None, None) => {
                 let file = named_file("PEAT_ADMIN_TOKEN_FILE")?;
-                file.map(|file| token_in(environment, &file)).transpose()?
+                file.map(|file| read_token(environment, &file)).transpose()?
             }
         };
         let ca = match self.ca {
             Some(file) => Some(file),
             None => named_file("PEAT_CA")?,
         };
-        let tls = match (ca, own_certificate) {
+        let tls = match (ca, local_certificate) {
             (None, Some(file)) => trust::pinned(authorities(&file)?),
             (ca, _) => trust::settings(ca.map(|file| authorities(&file)).transpose()?),
         };
@@ -112,7 +112,7 @@ impl Connection {
 }
 
 /// Returns the URL of the node on this machine that listens on `bind`.
-fn own_url(bind: Option<&str>, speaks_tls: bool) -> String {
+fn local_url(bind: Option<&str>, uses_tls: bool) -> String {
     let mut address = bind.and_then(|bind| unquoted(bind).parse().ok()).unwrap_or(DEFAULT_BIND);
     if address.ip().is_unspecified() {
         address.set_ip(match address {
@@ -120,7 +120,7 @@ fn own_url(bind: Option<&str>, speaks_tls: bool) -> String {
             SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
         });
     }
-    format!("{}://{address}", if speaks_tls { "https" } else { "http" })
+    format!("{}://{address}", if uses_tls { "https" } else { "http" })
 }
 
 /// Reads a CA bundle.
@@ -131,16 +131,16 @@ pub fn authorities(file: &Path) -> Result<Vec<CertificateDer<'static>>, CallErro
     found.map_err(|why| CallError::Usage(format!("could not use the CA bundle {why}")))
 }
 
-fn token_in(environment: &dyn Environment, file: &Path) -> Result<Secret, CallError> {
+fn read_token(environment: &dyn Environment, file: &Path) -> Result<Secret, CallError> {
     let text = environment
         .read_file(file)
         .map(Zeroizing::new)
         .map_err(|error| CallError::Usage(format!("could not read {}: {error}", file.display())))?;
-    usable_token(&text)
+    parse_token(&text)
 }
 
 /// Returns the first token. The gateway's token file may list several, one per line, and all are valid.
-fn usable_token(text: &str) -> Result<Secret, CallError> {
+fn parse_token(text: &str) -> Result<Secret, CallError> {
     let tokens = Secret::saved(text);
     let tokens = tokens.map_err(|why| CallError::Usage(format!("the token is {why}")))?;
     Ok(Secret::new(tokens.first()))

@@ -346,11 +346,11 @@ fn read_genesis(path: &Path) -> Result<String, Failure> {
     let bytes = std::fs::read(path).map(Zeroizing::new).map_err(|error| {
         Failure::new(Exit::Usage, format!("could not read {}: {error}", path.display()))
     })?;
-    Ok(genesis_as_sent(&bytes))
+    Ok(encode_genesis(&bytes))
 }
 
 /// Encodes a genesis for the API. The file may contain raw bytes, or base64 wrapped at any line length.
-fn genesis_as_sent(file: &[u8]) -> String {
+fn encode_genesis(file: &[u8]) -> String {
     let text = decode(file).unwrap_or_default();
     let encoded: String = text.split_ascii_whitespace().collect();
     match !encoded.is_empty() && STANDARD.decode(&encoded).is_ok() {
@@ -372,7 +372,7 @@ mod tests {
         let in_lines = format!("{first}\n{rest}\n");
         let marked = format!("\u{feff}{first}\r\n{rest}\r\n");
         for file in [&*genesis, encoded.as_bytes(), in_lines.as_bytes(), marked.as_bytes()] {
-            assert_eq!(genesis_as_sent(file), encoded);
+            assert_eq!(encode_genesis(file), encoded);
         }
     }
 

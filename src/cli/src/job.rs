@@ -11,7 +11,7 @@ use super::output::Column;
 use super::{Call, Connection, Exit, Failure, output};
 
 /// Polling interval while waiting for a job.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of consecutive polls that may find the cluster unavailable, for example during an election.
 const UNAVAILABLE_MAX: u32 = 60;
 
@@ -88,9 +88,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Cancel { job } => (Call::new(Method::POST, &["jobs", &job, "cancel"]), false),
     };
     let (mut job, mut unavailable) = (session.client.call(call).await?.body, 0);
-    let id = output::cell_whole(job.get("job_id"));
+    let id = output::full_cell(job.get("job_id"));
     while wait && job["state"] == "running" {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         match session.client.call(Call::get(&["jobs", &id])).await {
             Err(error) if error.exit() == Exit::Unavailable && unavailable < UNAVAILABLE_MAX => {
                 unavailable += 1

@@ -63,7 +63,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Some(after) => after,
         None => newest(&session, org).await?.saturating_sub(lines),
     };
-    while !output::is_unread() {
+    while !output::is_closed() {
         let events = page(&session, org, after, PAGE_EVENTS).await?;
         for (event, exact) in &events {
             after = event.get("sequence").and_then(Value::as_u64).unwrap_or(after);

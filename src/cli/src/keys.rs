@@ -9,13 +9,13 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::output::{Column, Format};
-use super::progress::Meter;
+use super::progress::ProgressMeter;
 use super::{Call, Connection, Exit, Failure, Session, output};
 
 /// Polling interval for rewrap progress.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of consecutive failed polls, for example during an election, before giving up.
-const FAILED_LOOKS_MAX: u32 = 120;
+const FAILED_POLLS_MAX: u32 = 120;
 
 /// Arguments of `keys`.
 #[derive(Args, Debug)]
@@ -56,7 +56,7 @@ pub struct MigrateArguments {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    pace: RewrapOptions,
+    options: RewrapOptions,
 }
 
 const ABOUT: &[Column] = &[("active", "/sealing"), ("configured", "/configured")];
@@ -82,8 +82,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     match arguments.verb {
         Verb::Status => status(&session).await,
-        Verb::Rotate(pace) => begin(&session, "rotate", &pace).await,
-        Verb::Rewrap(pace) => begin(&session, "rewrap", &pace).await,
+        Verb::Rotate(options) => begin(&session, "rotate", &options).await,
+        Verb::Rewrap(options) => begin(&session, "rewrap", &options).await,
     }
 }
 
@@ -94,11 +94,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> {
     let session = arguments.connection.open(&Process)?;
     let keys = session.client.call(Call::get(&PATH)).await?.body;
-    let configured = output::cell_whole(keys.get("configured"));
+    let configured = output::full_cell(keys.get("configured"));
     if !arguments.dry_run {
         // If the configured key is already active, only rewrap: a migration shouldn't create a new key version.
         let verb = if keys["sealing"] == keys["configured"] { "rewrap" } else { "rotate" };
-        return begin(&session, verb, &arguments.pace).await;
+        return begin(&session, verb, &arguments.options).await;
     }
     let in_use = session.client.call(Call::get(&["cluster", "keys", "in-use"])).await?.body;
     if let Format::Json = session.format {
@@ -126,7 +126,7 @@ async fn status(session: &Session) -> Result<(), Failure> {
                 text.push_str(&format!("\n{}", session.record(REWRAP, rewrap)));
             }
             for problem in keys["problems"].as_array().into_iter().flatten() {
-                text.push_str(&format!("\n{}\n", output::cell_whole(Some(problem))));
+                text.push_str(&format!("\n{}\n", output::full_cell(Some(problem))));
             }
             text
         }
@@ -136,11 +136,11 @@ async fn status(session: &Session) -> Result<(), Failure> {
 }
 
 /// Starts a rotation or rewrap, and waits for it to finish unless `--no-wait` is set.
-async fn begin(session: &Session, verb: &str, pace: &RewrapOptions) -> Result<(), Failure> {
+async fn begin(session: &Session, verb: &str, options: &RewrapOptions) -> Result<(), Failure> {
     let call = Call::new(Method::POST, &["cluster", "keys", verb]);
-    let call = call.body(json!({ "rows_per_second": pace.rate }));
+    let call = call.body(json!({ "rows_per_second": options.rate }));
     let mut rewrap = session.client.call(call).await?.body;
-    if !pace.no_wait {
+    if !options.no_wait {
         rewrap = wait(session, rewrap).await?;
     }
     output::write(&session.record(REWRAP, &rewrap))?;
@@ -156,20 +156,20 @@ async fn begin(session: &Session, verb: &str, pace: &RewrapOptions) -> Result<()
 
 /// Waits for a rewrap to finish, across leader changes.
 async fn wait(session: &Session, begun: Value) -> Result<Value, Failure> {
-    let mut meter = Meter::new("rewrapping");
-    let mut failed_looks = 0;
+    let mut meter = ProgressMeter::new("rewrapping");
+    let mut failed_polls = 0;
     loop {
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let rewrap = match session.client.call(Call::get(&PATH)).await {
             Ok(answer) => answer.body["rewrap"].clone(),
             // A failover is in progress, or the node at this URL is restarting.
-            Err(error) if error.exit() == Exit::Unavailable && failed_looks < FAILED_LOOKS_MAX => {
-                failed_looks += 1;
+            Err(error) if error.exit() == Exit::Unavailable && failed_polls < FAILED_POLLS_MAX => {
+                failed_polls += 1;
                 continue;
             }
             Err(error) => return Err(error.into()),
         };
-        failed_looks = 0;
+        failed_polls = 0;
         if rewrap["began_at"] != begun["began_at"] || rewrap["key"] != begun["key"] {
             return Err(Failure::new(
                 Exit::Refused,

@@ -7,7 +7,7 @@ use peat_gateway_api_types::invisible_chars::with_marks;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 
-use super::amount::{shown_period, shown_time};
+use super::amount::{format_duration, format_timestamp};
 
 /// Output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -39,11 +39,11 @@ pub fn write(text: &str) -> io::Result<()> {
 
 /// Returns whether the reader of stdout has closed the pipe. A long-running command must poll for this,
 /// because it gets no error until its next write.
-pub(crate) fn is_unread() -> bool {
+pub(crate) fn is_closed() -> bool {
     let stdout = io::stdout();
     let mut output = [PollFd::new(&stdout, PollFlags::empty())];
-    let asked = poll(&mut output, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }));
-    asked.is_ok()
+    let polled = poll(&mut output, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }));
+    polled.is_ok()
         && output.iter().any(|output| output.revents().intersects(PollFlags::ERR | PollFlags::HUP))
 }
 
@@ -97,7 +97,7 @@ fn table(columns: &[Column], rows: &[Value]) -> String {
 }
 
 /// API fields that contain a timestamp in Unix milliseconds.
-const MOMENTS: &[&str] = &[
+const TIMESTAMP_FIELDS: &[&str] = &[
     "admitted_at",
     "began_at",
     "clock_ms",
@@ -133,15 +133,15 @@ fn field(record: &Value, pointer: &str) -> String {
     let value = record.pointer(pointer);
     let name = pointer.rsplit('/').next().unwrap_or_default();
     match value.and_then(Value::as_u64) {
-        Some(ms) if MOMENTS.contains(&name) => shown_time(ms),
-        Some(ms) if name == "certificate_validity_ms" => shown_period(ms),
-        _ => cell_whole(value),
+        Some(ms) if TIMESTAMP_FIELDS.contains(&name) => format_timestamp(ms),
+        Some(ms) if name == "certificate_validity_ms" => format_duration(ms),
+        _ => full_cell(value),
     }
 }
 
 /// Renders one value, truncating it if it is long.
 pub fn cell(value: Option<&Value>) -> String {
-    cut(cell_whole(value))
+    truncate(full_cell(value))
 }
 
 /// Never truncates IDs that have an organization prefix, because users copy them into the next command.
@@ -150,11 +150,11 @@ fn table_cell(row: &Value, pointer: &str) -> String {
     if ["/api_token_id", "/binding_id", "/session_id"].contains(&pointer) {
         text
     } else {
-        cut(text)
+        truncate(text)
     }
 }
 
-fn cut(text: String) -> String {
+fn truncate(text: String) -> String {
     if text.chars().count() <= CELL_CHARACTERS_MAX {
         return text;
     }
@@ -162,7 +162,7 @@ fn cut(text: String) -> String {
 }
 
 /// Renders one value in full. Replaces control and invisible characters, which must not reach a terminal.
-pub(crate) fn cell_whole(value: Option<&Value>) -> String {
+pub(crate) fn full_cell(value: Option<&Value>) -> String {
     let text = match value {
         None | Some(Value::Null) => "-".to_owned(),
         Some(Value::String(text)) => text.clone(),

@@ -63,7 +63,7 @@ pub(super) async fn watch(arguments: WatchArguments) -> Result<(), Failure> {
     let call = Call::get(&["watch"]).query("topics", arguments.topics.join(","));
     let mut stream = session.client.stream(with(call, "org_id", arguments.org)).await?;
     let mut pending = Vec::new();
-    while !output::is_unread() {
+    while !output::is_closed() {
         let chunk = stream.chunk().await?;
         pending.extend(chunk.ok_or_else(|| {
             Failure::new(Exit::Unavailable, "the node closed the stream; run `watch` again")

@@ -120,11 +120,11 @@ pub(super) fn read_shared_key(path: &Path) -> Result<Zeroizing<String>, Failure>
     if read.map_err(|error| failure(&error))? as u64 > KEY_FILE_BYTES_MAX {
         return Err(failure(&"the file is over 64 KiB"));
     }
-    shared_key_in(&bytes).map_err(|reason| failure(&reason))
+    find_shared_key(&bytes).map_err(|reason| failure(&reason))
 }
 
 /// Finds the key in a file that holds only the key, or in peat-node's environment file.
-fn shared_key_in(file: &[u8]) -> Result<Zeroizing<String>, &'static str> {
+fn find_shared_key(file: &[u8]) -> Result<Zeroizing<String>, &'static str> {
     let text = decode(file).map_err(|_| "the file is not text; it must hold the key in base64")?;
     // As in a shell, the last assignment wins.
     let assigned = text.lines().rev().find_map(|line| {
@@ -153,9 +153,9 @@ mod tests {
             "# PEAT_NODE_SHARED_KEY=\nPEAT_NODE_APP_ID=a\r\nPEAT_NODE_SHARED_KEY=AQID+w==\r\n",
             "export PEAT_NODE_SHARED_KEY = \"AQID+w==\" # field\n",
         ] {
-            assert_eq!(*shared_key_in(file.as_bytes()).unwrap(), "AQID+w==", "{file:?}");
+            assert_eq!(*find_shared_key(file.as_bytes()).unwrap(), "AQID+w==", "{file:?}");
         }
-        assert!(shared_key_in(b"# PEAT_NODE_SHARED_KEY=AQID\n").is_err());
+        assert!(find_shared_key(b"# PEAT_NODE_SHARED_KEY=AQID\n").is_err());
     }
 
     #[test]

@@ -11,32 +11,33 @@ const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Displays the progress of an operation.
-pub(super) struct Meter {
-    doing: &'static str,
+pub(super) struct ProgressMeter {
+    label: &'static str,
     terminal: bool,
-    began: Instant,
-    shown: Option<Instant>,
+    started: Instant,
+    last_update: Option<Instant>,
 }
 
-impl Meter {
-    /// Starts a meter. `doing` is its label, such as `saving`.
-    pub(super) fn new(doing: &'static str) -> Self {
+impl ProgressMeter {
+    /// Starts a meter. `label` is its label, such as `saving`.
+    pub(super) fn new(label: &'static str) -> Self {
         let terminal = std::io::stderr().is_terminal();
-        Self { doing, terminal, began: Instant::now(), shown: None }
+        Self { label, terminal, started: Instant::now(), last_update: None }
     }
 
     /// Displays the progress, unless it was displayed very recently.
     pub(super) fn show(&mut self, progress: Progress) {
         let interval = if self.terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL };
-        let ended = progress.rows_total > 0 && progress.rows == progress.rows_total;
-        if !ended && self.shown.is_some_and(|shown| shown.elapsed() < interval) {
+        let finished = progress.rows_total > 0 && progress.rows == progress.rows_total;
+        if !finished && self.last_update.is_some_and(|last_update| last_update.elapsed() < interval)
+        {
             return;
         }
-        self.shown = Some(Instant::now());
-        let line = line(self.doing, progress, self.began.elapsed());
+        self.last_update = Some(Instant::now());
+        let line = line(self.label, progress, self.started.elapsed());
         // A failure to write to stderr can't be reported anywhere.
         if self.terminal {
-            let end = if ended { "\n" } else { "" };
+            let end = if finished { "\n" } else { "" };
             drop(write!(std::io::stderr(), "\r\x1b[K{line}{end}"));
         } else {
             drop(writeln!(std::io::stderr(), "{line}"));
@@ -44,13 +45,13 @@ impl Meter {
     }
 }
 
-fn line(doing: &str, progress: Progress, elapsed: Duration) -> String {
+fn line(label: &str, progress: Progress, elapsed: Duration) -> String {
     let seconds = elapsed.as_secs_f64();
     match progress.rows_total {
-        0 => format!("{doing}: {} rows, {seconds:.1} s", progress.rows),
+        0 => format!("{label}: {} rows, {seconds:.1} s", progress.rows),
         total => {
             let percent = u128::from(progress.rows) * 100 / u128::from(total);
-            format!("{doing}: {} of {total} rows, {percent} %, {seconds:.1} s", progress.rows)
+            format!("{label}: {} of {total} rows, {percent} %, {seconds:.1} s", progress.rows)
         }
     }
 }

@@ -8,12 +8,12 @@ use peat_gateway_config::path_argument;
 use serde_json::{Value, json};
 
 use super::output::{Column, Format};
-use super::progress::Meter;
-use super::snapshot::{inspected, operator, shown};
+use super::progress::ProgressMeter;
+use super::snapshot::{operator, render_inspection, render_outcome};
 use super::{Exit, Failure, output};
 
 /// Maximum number of entries to list individually. The rest are only counted.
-const ENTRIES_SHOWN_MAX: usize = 50;
+const LISTED_ENTRIES_MAX: usize = 50;
 /// Number of state hash digits that the operator is asked to type.
 const TYPED_DIGITS: usize = 12;
 
@@ -34,7 +34,7 @@ pub(super) struct Arguments {
     i_accept_data_loss: Option<String>,
 }
 
-const SURVEYED: &[Column] = &[
+const SURVEY: &[Column] = &[
     ("cluster", "/cluster_id"),
     ("node", "/node_id"),
     ("last applied", "/applied_index"),
@@ -71,14 +71,14 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
     let Some(accepted) = i_accept_data_loss else {
         let hash = match &from_snapshot {
             Some(file) => {
-                let mut meter = Meter::new("inspecting");
+                let mut meter = ProgressMeter::new("inspecting");
                 let inspection = backup::inspect(file, &mut |progress| meter.show(progress))?;
                 output::write(&describe_snapshot(format, &inspection))?;
                 inspection.state_hash.to_string()
             }
             None => {
                 let survey = backup::survey(&data_dir, keep_unconfirmed)?;
-                output::write(&surveyed(format, &survey))?;
+                output::write(&render_survey(format, &survey))?;
                 survey.kept_hash.to_string()
             }
         };
@@ -94,15 +94,15 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
     };
     let restore_options = from_snapshot.is_some().then(Backup::default);
     let options = RecoverOptions { keep_unconfirmed, from_snapshot, accepted };
-    let mut meter = Meter::new("recovering");
-    let made = backup::recover(&data_dir, &options, &operator(), &mut |p| meter.show(p))?;
-    Ok(output::write(&shown(format, &made, &data_dir, restore_options))?)
+    let mut meter = ProgressMeter::new("recovering");
+    let outcome = backup::recover(&data_dir, &options, &operator(), &mut |p| meter.show(p))?;
+    Ok(output::write(&render_outcome(format, &outcome, &data_dir, restore_options))?)
 }
 
 /// Describes the snapshot that a recovery would use. The JSON is that of `snapshot inspect`.
 fn describe_snapshot(format: Format, inspection: &Inspection) -> String {
     match format {
-        Format::Json => inspected(format, inspection),
+        Format::Json => render_inspection(format, inspection),
         Format::Table => format!(
             "the snapshot ends at index {} of cluster {}; all later writes will be lost\n",
             inspection.applied_index,
@@ -111,18 +111,18 @@ fn describe_snapshot(format: Format, inspection: &Inspection) -> String {
     }
 }
 
-fn surveyed(format: Format, survey: &Survey) -> String {
+fn render_survey(format: Format, survey: &Survey) -> String {
     let record = survey_json(survey);
     let list = |name: &str| record.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
     if format == Format::Json {
         return output::json(&record);
     }
-    let mut text = output::record(format, SURVEYED, &record);
+    let mut text = output::record(format, SURVEY, &record);
     text.push('\n');
     text.push_str(&output::rows(format, MEMBERS, &list("members")));
     let mut entries = list("pending");
     let count = entries.len();
-    entries.truncate(ENTRIES_SHOWN_MAX);
+    entries.truncate(LISTED_ENTRIES_MAX);
     if count > 0 {
         text.push('\n');
         text.push_str(&output::rows(format, ENTRIES, &entries));

@@ -39,7 +39,7 @@ enum Verb {
         /// Rule ID
         rule: String,
         #[command(flatten)]
-        terms: RuleOptions,
+        options: RuleOptions,
     },
     /// Delete a rule. Devices that it admitted are not affected
     Delete {
@@ -177,9 +177,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let all = ["orgs", org, "policy-rules"];
     let one = |method, id: &str| Call::new(method, &["orgs", org, "policy-rules", id]);
     let call = match arguments.verb {
-        Verb::Create(terms) => Call::new(Method::POST, &all).body(terms.body()),
+        Verb::Create(options) => Call::new(Method::POST, &all).body(options.body()),
         Verb::Get { rule } => one(Method::GET, &rule),
-        Verb::Replace { rule, terms } => one(Method::PUT, &rule).body(terms.body()),
+        Verb::Replace { rule, options } => one(Method::PUT, &rule).body(options.body()),
         Verb::Delete { rule } => {
             return Ok(session.client.call(one(Method::DELETE, &rule)).await.map(drop)?);
         }
@@ -187,12 +187,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let rules = session.client.list(Call::get(&all)).await?;
             return Ok(output::write(&session.rows(COLUMNS, &rules))?);
         }
-        Verb::Simulate(specimen) => {
-            let result = session
-                .client
-                .call(one(Method::POST, "simulate").body(specimen.body()?))
-                .await?
-                .body;
+        Verb::Simulate(input) => {
+            let result =
+                session.client.call(one(Method::POST, "simulate").body(input.body()?)).await?.body;
             if let (Format::Table, Some(verdicts)) = (session.format, result["rules"].as_array()) {
                 output::write(&(session.rows(VERDICT_COLUMNS, verdicts) + "\n"))?;
             }

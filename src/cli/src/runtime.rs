@@ -9,7 +9,7 @@ use tokio::runtime::Runtime;
 /// A separate runtime keeps heartbeats and votes from queuing behind client requests.
 pub fn consensus_runtime() -> std::io::Result<Runtime> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    runtime.worker_threads(processors().div_ceil(4)).thread_name("consensus").enable_all().build()
+    runtime.worker_threads(cpu_count().div_ceil(4)).thread_name("consensus").enable_all().build()
 }
 
 /// Runs CPU-intensive work with one thread per core.
@@ -28,10 +28,10 @@ pub fn node_threads() -> Option<usize> {
     if std::env::var_os("TOKIO_WORKER_THREADS").is_some() {
         return None;
     }
-    Some(processors().div_ceil(2))
+    Some(cpu_count().div_ceil(2))
 }
 
-fn processors() -> usize {
+fn cpu_count() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 

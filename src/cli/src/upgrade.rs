@@ -77,7 +77,7 @@ pub(super) fn waits_for(upgrade: &Value) -> String {
     let to = output::cell(Some(to));
     let held_back = upgrade.get("held_back_by").and_then(Value::as_array);
     let held_back: Vec<String> =
-        held_back.into_iter().flatten().map(|reason| output::cell_whole(Some(reason))).collect();
+        held_back.into_iter().flatten().map(|reason| output::full_cell(Some(reason))).collect();
     if !held_back.is_empty() {
         let lines: String = held_back.iter().map(|reason| format!("  {reason}\n")).collect();
         return format!("upgrade to version {to} is blocked by\n{lines}");

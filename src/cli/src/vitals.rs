@@ -58,6 +58,6 @@ pub(super) async fn backups(session: &Session, now: bool) -> Result<(), Failure>
 /// Returns a failure for the first node that has a string at `pointer`.
 fn trouble(nodes: &[Value], pointer: &str) -> Option<Failure> {
     let node = nodes.iter().find(|node| node.pointer(pointer).is_some_and(Value::is_string))?;
-    let (name, why) = (output::cell(node.get("name")), output::cell_whole(node.pointer(pointer)));
+    let (name, why) = (output::cell(node.get("name")), output::full_cell(node.pointer(pointer)));
     Some(Failure::new(Exit::Failed, format!("{name} failed to save a backup: {why}")))
 }

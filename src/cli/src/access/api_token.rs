@@ -88,7 +88,7 @@ pub(crate) async fn run(
         (output::Format::Table, Some(secret)) => format!("{secret}\n"),
         (_, Some(_)) => output::json(&made),
         (_, None) => {
-            let id = output::cell_whole(made.get("api_token_id"));
+            let id = output::full_cell(made.get("api_token_id"));
             let message = format!(
                 "the response with the secret was lost; to get a new secret, run: api-token rotate {id}"
             );

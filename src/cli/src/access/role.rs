@@ -111,7 +111,7 @@ pub(crate) async fn run(
                 .body;
             if verdict["allowed"] != true {
                 let [reason, roles] =
-                    ["reason", "roles"].map(|name| output::cell_whole(verdict.get(name)));
+                    ["reason", "roles"].map(|name| output::full_cell(verdict.get(name)));
                 return Err(Failure::new(
                     Exit::Failed,
                     format!("{reason}; roles with this permission: {roles}"),

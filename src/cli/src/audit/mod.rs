@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use peat_gateway_config::Process;
 use reqwest::Method;
 
-use self::search::{Count, ENTRY_COLUMNS, Export, List, for_people};
+use self::search::{Count, ENTRY_COLUMNS, Export, List, prepare_for_table};
 use super::output::Column;
 use super::{Call, Connection, Exit, Failure, of_formation, output, required_org};
 
@@ -89,7 +89,7 @@ const ADMISSION_COLUMNS: &[Column] = &[
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let org = arguments.org.as_deref();
     if let Verb::Verify(files) = &arguments.verb
-        && files.are_given()
+        && files.are_specified()
     {
         return files.verify(org, arguments.connection.format());
     }
@@ -113,7 +113,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Checkpoint => (of_chain(Method::POST, org, &["checkpoints"]), ENTRY_COLUMNS),
         Verb::Verify(_) => (get(&["verify"]), REPORT_COLUMNS),
     };
-    let answer = for_people(session.format, session.client.call(call).await?.body);
+    let answer = prepare_for_table(session.format, session.client.call(call).await?.body);
     output::write(&session.record(columns, &answer))?;
     if columns == REPORT_COLUMNS && answer["intact"] != true {
         return Err(Failure::new(

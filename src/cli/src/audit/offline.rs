@@ -46,7 +46,7 @@ fn key(text: &str) -> Result<PublicKey, &'static str> {
 }
 
 impl Files {
-    pub(super) fn are_given(&self) -> bool {
+    pub(super) fn are_specified(&self) -> bool {
         !self.exports.is_empty()
     }
 

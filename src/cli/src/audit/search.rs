@@ -57,10 +57,10 @@ struct Conditions {
     #[arg(long)]
     text: Option<String>,
     /// Only entries written at or after this time, such as 2026-03-01 or '2026-03-01 14:30' (UTC)
-    #[arg(long, value_name = "TIME", value_parser = amount::moment)]
+    #[arg(long, value_name = "TIME", value_parser = amount::timestamp)]
     from: Option<u64>,
     /// Only entries written before this time
-    #[arg(long, value_name = "TIME", value_parser = amount::moment)]
+    #[arg(long, value_name = "TIME", value_parser = amount::timestamp)]
     until: Option<u64>,
     /// Only entries after this entry number
     #[arg(long, value_name = "NUMBER")]
@@ -114,7 +114,7 @@ impl List {
         let entries =
             newest(&session.client, self.conditions.call(org, path)?, "before", self.lines).await?;
         let entries: Vec<_> =
-            entries.into_iter().map(|entry| for_people(session.format, entry)).collect();
+            entries.into_iter().map(|entry| prepare_for_table(session.format, entry)).collect();
         Ok(output::write(&session.rows(&ENTRY_COLUMNS[..LISTED_COLUMNS], &entries))?)
     }
 }
@@ -151,7 +151,7 @@ impl Export {
 }
 
 /// Prepares an entry for table output: joins its details into one line, and labels a snapshot download as such.
-pub(super) fn for_people(format: Format, mut entry: Value) -> Value {
+pub(super) fn prepare_for_table(format: Format, mut entry: Value) -> Value {
     if format == Format::Table {
         if entry["action"] == "refused" && entry["result"] == "done" {
             entry["action"] = "save_snapshot".into();

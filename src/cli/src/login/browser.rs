@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use super::{post, say, text};
+use super::{post, print_instruction, text};
 use crate::{Client, Exit, Failure};
 
 /// Time that the user has to sign in. The gateway doesn't accept a ticket for longer than this.
@@ -28,16 +28,18 @@ const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) async fn sign_in(
     client: &Client,
     provider: &str,
-    opens: bool,
+    opens_browser: bool,
 ) -> Result<Value, Failure> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let begun =
         post(client, "login", provider, json!({"port": listener.local_addr()?.port()})).await?;
     let url = check_url(text(&begun, "url"))
         .map_err(|why| Failure::new(Exit::Failed, format!("the provider's URL {why}")))?;
-    say(&format!("Sign in at {url}"));
-    if opens && open(url.as_str()).is_err() {
-        say("Could not start a browser. Open that URL on this machine, or use --device-code.");
+    print_instruction(&format!("Sign in at {url}"));
+    if opens_browser && open(url.as_str()).is_err() {
+        print_instruction(
+            "Could not start a browser. Open that URL on this machine, or use --device-code.",
+        );
     }
     let (answers, mut answered) = mpsc::channel(1);
     let state = text(&begun, "state").to_owned();
@@ -64,9 +66,9 @@ pub(super) async fn sign_in(
 }
 
 fn open(url: &str) -> std::io::Result<()> {
-    let usual = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
+    let default = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
     let mut browser =
-        Command::new(Process.variables().get("BROWSER").map_or(usual, String::as_str));
+        Command::new(Process.variables().get("BROWSER").map_or(default, String::as_str));
     browser.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     browser.spawn().map(drop)
 }

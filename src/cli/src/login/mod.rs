@@ -68,10 +68,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         true => with_device_code(&client, &provider).await?,
         false => browser::sign_in(&client, &provider, !arguments.no_browser).await?,
     };
-    StoredSessions::read(&Process).keep(client.urls(), text(&opened, "token"))?;
+    StoredSessions::read(&Process).insert(client.urls(), text(&opened, "token"))?;
     if let Some(name) = Process.variables().keys().find(|name| name.starts_with("PEAT_ADMIN_TOKEN"))
     {
-        say(&format!("Commands use this session only while {name} is not set."));
+        print_instruction(&format!("Commands use this session only while {name} is not set."));
     }
     let shown =
         json!({"name": opened["name"], "provider": provider, "expires_at": opened["expires_at"]});
@@ -95,7 +95,7 @@ pub(super) async fn logout(arguments: LogoutArguments) -> Result<(), Failure> {
         Err(CallError::Problem { status: 401, .. }) if !arguments.everywhere => {}
         Err(error) => return Err(error.into()),
     }
-    Ok(StoredSessions::read(&Process).forget(&token)?)
+    Ok(StoredSessions::read(&Process).remove(&token)?)
 }
 
 /// Returns the organization's only provider, or the platform's if the organization has none.
@@ -125,7 +125,10 @@ async fn with_device_code(client: &Client, provider: &str) -> Result<Value, Fail
     let code: DeviceCode =
         serde_json::from_value(post(client, "device", provider, json!({})).await?)
             .map_err(|_| Failure::new(Exit::Failed, "the gateway's response has no device code"))?;
-    say(&format!("Open {} and enter the code {}", code.verification_uri, code.user_code));
+    print_instruction(&format!(
+        "Open {} and enter the code {}",
+        code.verification_uri, code.user_code
+    ));
     let (began, mut pause) = (Instant::now(), Duration::from_secs(code.interval.max(1)));
     while began.elapsed().as_secs() < code.expires_in {
         tokio::time::sleep(pause).await;
@@ -133,7 +136,7 @@ async fn with_device_code(client: &Client, provider: &str) -> Result<Value, Fail
             Ok(answer) if answer["status"] == "pending" => {}
             Ok(answer) if answer["status"] == "slow_down" => pause += SLOW_DOWN,
             Err(error) if error.exit() == Exit::Unavailable => {
-                say(&format!("Still waiting: {error}"))
+                print_instruction(&format!("Still waiting: {error}"))
             }
             ended => return Ok(ended?),
         }
@@ -156,6 +159,6 @@ fn text<'a>(answer: &'a Value, field: &str) -> &'a str {
 }
 
 /// Prints an instruction for the user. Parts of it come from the provider, so control characters are replaced.
-fn say(line: &str) {
+fn print_instruction(line: &str) {
     drop(writeln!(std::io::stderr(), "{}", with_marks(line)));
 }

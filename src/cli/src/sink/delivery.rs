@@ -98,7 +98,7 @@ fn arrived(attempt: &Value) -> Result<(), Failure> {
     if attempt["delivered"] == true {
         return Ok(());
     }
-    let answer = output::cell_whole(attempt.get("answer"));
+    let answer = output::full_cell(attempt.get("answer"));
     Err(Failure::new(Exit::Failed, format!("the test event was not delivered: {answer}")))
 }
 

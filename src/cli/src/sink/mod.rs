@@ -64,7 +64,7 @@ struct Position {
     #[arg(long)]
     sequence: Option<u64>,
     /// Seek to the first event at or after this time, such as 2026-03-01T14:30:00Z
-    #[arg(long, value_parser = amount::moment)]
+    #[arg(long, value_parser = amount::timestamp)]
     time: Option<u64>,
 }
 

@@ -17,9 +17,9 @@ use peat_gateway_cluster::backup::{self, Backup, Operator};
 use peat_gateway_config::{Environment, Process, path_argument};
 use rustix::process::getuid;
 
-pub(super) use self::report::{inspected, shown};
+pub(super) use self::report::{render_inspection, render_outcome};
 use self::save::{STDOUT, save};
-use super::progress::Meter;
+use super::progress::ProgressMeter;
 use super::{Connection, Failure, output};
 
 /// Arguments of `snapshot`.
@@ -75,19 +75,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Save { file, overwrite } => save(arguments.connection, &file, overwrite).await,
         Verb::Inspect { file } => {
-            let mut meter = Meter::new("inspecting");
+            let mut meter = ProgressMeter::new("inspecting");
             let inspection = match file.as_path() == Path::new(STDOUT) {
                 true => backup::inspect_stream(&mut io::stdin(), &mut |p| meter.show(p))?,
                 false => backup::inspect(&file, &mut |progress| meter.show(progress))?,
             };
-            Ok(output::write(&inspected(format, &inspection))?)
+            Ok(output::write(&render_inspection(format, &inspection))?)
         }
         Verb::Restore { file, data_dir, keep_tokens, release } => {
-            let fate = Backup { keeps_tokens: keep_tokens, is_released: release };
-            let mut meter = Meter::new("restoring");
-            let made =
-                backup::restore(&file, &data_dir, fate, &operator(), &mut |p| meter.show(p))?;
-            Ok(output::write(&shown(format, &made, &data_dir, Some(fate)))?)
+            let options = Backup { keeps_tokens: keep_tokens, is_released: release };
+            let mut meter = ProgressMeter::new("restoring");
+            let outcome =
+                backup::restore(&file, &data_dir, options, &operator(), &mut |p| meter.show(p))?;
+            Ok(output::write(&render_outcome(format, &outcome, &data_dir, Some(options)))?)
         }
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::output::{self, Column, Format};
 
-const INSPECTED: &[Column] = &[
+const SUMMARY: &[Column] = &[
     ("cluster", "/cluster_id"),
     ("index", "/applied_index"),
     ("term", "/applied_term"),
@@ -31,7 +31,7 @@ const MEMBERS: &[Column] = &[
 
 const SPACES: &[Column] = &[("KEY SPACE", "/space"), ("ROWS", "/rows"), ("BYTES", "/bytes")];
 
-const MADE: &[Column] = &[
+const NEW_CLUSTER: &[Column] = &[
     ("new cluster", "/cluster_id"),
     ("node", "/node_id"),
     ("first index", "/index"),
@@ -43,14 +43,14 @@ const MADE: &[Column] = &[
 ];
 
 /// Renders a summary of a snapshot.
-pub(crate) fn inspected(format: Format, inspection: &Inspection) -> String {
+pub(crate) fn render_inspection(format: Format, inspection: &Inspection) -> String {
     let record = inspection_json(inspection);
     let list = |name: &str| record.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
     match format {
         Format::Json => output::json(&record),
         Format::Table => format!(
             "{}\n{}\n{}",
-            output::record(format, INSPECTED, &record),
+            output::record(format, SUMMARY, &record),
             output::rows(format, MEMBERS, &list("members")),
             output::rows(format, SPACES, &list("spaces"))
         ),
@@ -98,13 +98,13 @@ fn inspection_json(inspection: &Inspection) -> Value {
 
 /// Describes the new data directory, and the operator's next steps. `backup` has the options that a snapshot was
 /// restored with, and is `None` if the state came from a node's disk.
-pub(crate) fn shown(
+pub(crate) fn render_outcome(
     format: Format,
-    made: &Made,
+    outcome: &Made,
     data_dir: &Path,
     backup: Option<Backup>,
 ) -> String {
-    let Made::New(new) = made else {
+    let Made::New(new) = outcome else {
         let text = "an earlier attempt was interrupted in its final step and has now been completed; nothing \
                     else was changed";
         return match format {
@@ -120,7 +120,11 @@ pub(crate) fn shown(
     match format {
         Format::Json => output::json(&record),
         Format::Table => {
-            format!("{}\n{}", output::record(format, MADE, &record), next_steps(data_dir, backup))
+            format!(
+                "{}\n{}",
+                output::record(format, NEW_CLUSTER, &record),
+                next_steps(data_dir, backup)
+            )
         }
     }
 }

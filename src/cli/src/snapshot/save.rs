@@ -16,8 +16,8 @@ use peat_gateway_config::Process;
 use peat_gateway_host::private_file::{create, publish};
 use tokio::sync::mpsc;
 
-use super::report::inspected;
-use crate::progress::Meter;
+use super::report::render_inspection;
+use crate::progress::ProgressMeter;
 use crate::{Call, Connection, Exit, Failure, Streamed, output};
 
 /// The file name that means stdout or stdin.
@@ -59,29 +59,29 @@ pub(super) async fn save(
     path: &Path,
     overwrite: bool,
 ) -> Result<(), Failure> {
-    let place = Destination::of(path);
-    check_place(&place, overwrite)?;
+    let destination = Destination::of(path);
+    check_destination(&destination, overwrite)?;
     let session = connection.open(&Process)?;
-    let answer = session.client.stream(Call::get(&["cluster", "snapshot"])).await?;
+    let stream = session.client.stream(Call::get(&["cluster", "snapshot"])).await?;
     let failed = |error: io::Error| {
         Failure::new(Exit::Failed, format!("could not write {}: {error}", path.display()))
     };
-    let to = match place {
+    let to = match destination {
         Destination::File(file) => {
-            let inspection = save_as(answer, &file).await?;
-            return Ok(output::write(&inspected(session.format, &inspection))?);
+            let inspection = save_as(stream, &file).await?;
+            return Ok(output::write(&render_inspection(session.format, &inspection))?);
         }
         Destination::Stdout => io::stdout().as_fd().try_clone_to_owned().map(File::from),
         Destination::Stream(path) => File::options().write(true).open(path),
     };
-    let inspection = receive(answer, to.map_err(failed)?).await?;
+    let inspection = receive(stream, to.map_err(failed)?).await?;
     // Stdout may carry the snapshot, so use stderr. A failure to write there can't be reported anywhere.
-    drop(io::stderr().write_all(inspected(session.format, &inspection).as_bytes()));
+    drop(io::stderr().write_all(render_inspection(session.format, &inspection).as_bytes()));
     Ok(())
 }
 
-fn check_place(place: &Destination, overwrite: bool) -> Result<(), Failure> {
-    match place {
+fn check_destination(destination: &Destination, overwrite: bool) -> Result<(), Failure> {
+    match destination {
         Destination::File(file) if !overwrite && file.exists() => {
             let text = format!(
                 "{} already exists; choose another name or pass --overwrite",
@@ -98,14 +98,14 @@ fn check_place(place: &Destination, overwrite: bool) -> Result<(), Failure> {
 }
 
 /// Saves to a file that only the owner can read. The file gets its final name once it is complete and durable.
-async fn save_as(answer: Streamed, file: &Path) -> Result<Inspection, Failure> {
+async fn save_as(stream: Streamed, file: &Path) -> Result<Inspection, Failure> {
     let part = part_of(file);
     let failed = |error: io::Error| {
         Failure::new(Exit::Failed, format!("could not write {}: {error}", part.display()))
     };
     let saving = async {
         let to = create(&part).map_err(failed)?;
-        let inspection = receive(answer, to.try_clone().map_err(failed)?).await?;
+        let inspection = receive(stream, to.try_clone().map_err(failed)?).await?;
         to.sync_all().map_err(failed)?;
         publish(&part, file).map_err(|error| {
             Failure::new(Exit::Failed, format!("could not rename to {}: {error}", file.display()))
@@ -126,11 +126,11 @@ fn part_of(file: &Path) -> PathBuf {
 }
 
 /// Writes the stream to its destination, verifying it along the way.
-async fn receive(mut answer: Streamed, to: File) -> Result<Inspection, Failure> {
-    let (chunks, arriving) = mpsc::channel(CHUNKS_AHEAD);
-    let checking = tokio::task::spawn_blocking(move || check(to, arriving));
+async fn receive(mut stream: Streamed, to: File) -> Result<Inspection, Failure> {
+    let (chunks, receiver) = mpsc::channel(CHUNKS_AHEAD);
+    let checking = tokio::task::spawn_blocking(move || check(to, receiver));
     let received = loop {
-        match answer.chunk().await {
+        match stream.chunk().await {
             // The verifier stops early on invalid data, and reports the error itself.
             Ok(Some(chunk)) => {
                 if chunks.send(chunk).await.is_err() {
@@ -147,9 +147,9 @@ async fn receive(mut answer: Streamed, to: File) -> Result<Inspection, Failure> 
     Ok(checked?)
 }
 
-fn check(to: File, arriving: mpsc::Receiver<Bytes>) -> Result<Inspection, SnapshotError> {
-    let mut tee = Tee { arriving, rest: Bytes::new(), file: to, failed: None };
-    let mut meter = Meter::new("saving");
+fn check(to: File, receiver: mpsc::Receiver<Bytes>) -> Result<Inspection, SnapshotError> {
+    let mut tee = Tee { receiver, rest: Bytes::new(), file: to, failed: None };
+    let mut meter = ProgressMeter::new("saving");
     let inspection = backup::inspect_stream(&mut tee, &mut |progress| meter.show(progress));
     match tee.failed {
         Some(error) => Err(SnapshotError::Failed(format!("could not write the snapshot: {error}"))),
@@ -159,7 +159,7 @@ fn check(to: File, arriving: mpsc::Receiver<Bytes>) -> Result<Inspection, Snapsh
 
 /// A reader for the verifier that first writes each received chunk to the file.
 struct Tee {
-    arriving: mpsc::Receiver<Bytes>,
+    receiver: mpsc::Receiver<Bytes>,
     rest: Bytes,
     file: File,
     /// The error from writing the file, kept separate because it doesn't mean that the snapshot is invalid.
@@ -169,7 +169,7 @@ struct Tee {
 impl Read for Tee {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.rest.is_empty() {
-            let Some(chunk) = self.arriving.blocking_recv() else { return Ok(0) };
+            let Some(chunk) = self.receiver.blocking_recv() else { return Ok(0) };
             if let Err(error) = self.file.write_all(&chunk) {
                 self.failed = Some(error);
                 return Err(io::Error::other("the file could not be written"));
@@ -196,13 +196,13 @@ mod tests {
     fn received_chunks_are_written_before_they_are_read() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("f");
-        let (chunks, arriving) = mpsc::channel(4);
+        let (chunks, receiver) = mpsc::channel(4);
         for chunk in [&b"abc"[..], b"", b"defg"] {
             chunks.try_send(Bytes::from_static(chunk)).unwrap();
         }
         drop(chunks);
         let file = File::create(&path).unwrap();
-        let mut tee = Tee { arriving, rest: Bytes::new(), file, failed: None };
+        let mut tee = Tee { receiver, rest: Bytes::new(), file, failed: None };
         let mut read = Vec::new();
         tee.read_to_end(&mut read).unwrap();
         assert_eq!(

@@ -55,8 +55,8 @@ pub fn exec(tool: &str, arguments: &Arguments) -> Failure {
         Ok(gateway) => gateway,
         Err(error) => return failed(format!("the path of this binary is unknown: {error}")),
     };
-    let beside = gateway.with_file_name(&name);
-    let mut command = if beside.is_file() { Command::new(beside) } else { Command::new(&name) };
+    let sibling = gateway.with_file_name(&name);
+    let mut command = if sibling.is_file() { Command::new(sibling) } else { Command::new(&name) };
     let error = command.args(&arguments.options).env(GATEWAY, &gateway).exec();
     let problem = match error.kind() {
         io::ErrorKind::NotFound => {
