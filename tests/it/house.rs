@@ -67,6 +67,12 @@ fn dependencies_point_one_way() {
     assert_eq!(ours("peat-gateway-identity"), BTreeSet::new());
     // The chaos suite judges the product from outside, by a model of its own.
     assert_eq!(ours("peat-gateway-jepsen"), BTreeSet::new());
+    // Programs that use the client must not have to build RocksDB.
+    assert_eq!(ours("peat-gateway-client"), set(&["peat-gateway-api-types"]));
+    assert_eq!(
+        ours("peat-gateway-api-types"),
+        set(&["peat-gateway-identity", "peat-gateway-state"])
+    );
     let below: BTreeSet<String> = set(&["peat-gateway-proto", "peat-gateway-state"]);
     assert_eq!(ours("peat-gateway-cluster"), below);
     let packages = metadata["packages"].as_array().expect("packages");
@@ -84,7 +90,7 @@ fn dependencies_point_one_way() {
         }
     }
     // A change to the server must not rebuild its clients.
-    for client in ["api-types", "cli", "dev", "mesh-node"] {
+    for client in ["cli", "dev", "mesh-node"] {
         let used = ours(&format!("peat-gateway-{client}"));
         let server =
             ["api", "cdc", "control", "observer"].map(|name| format!("peat-gateway-{name}"));
@@ -112,17 +118,20 @@ fn naming(folder: &str, texts: &[&str]) -> Vec<PathBuf> {
 
 #[test]
 fn api_types_limits_and_rejection_counts_are_independent_of_http() {
-    let (shapes, routes) = (root().join("src/api/src/shapes"), root().join("src/api/src"));
-    let http = naming("src/api/src/shapes", &["axum", "hyper::", "hyper_util", "tower::"]);
-    assert!(http.is_empty(), "API types must not depend on HTTP: {http:#?}");
+    let http = naming("src/api/src/convert", &["axum", "hyper::", "hyper_util", "tower::"]);
+    assert!(http.is_empty(), "conversions must not depend on HTTP: {http:#?}");
+    for server in ["src/cdc/src", "src/control/src"] {
+        let schemas = naming(server, &["ToSchema"]);
+        assert!(schemas.is_empty(), "API types belong in src/api-types: {schemas:#?}");
+    }
     let rules: [(&[&str], &str); 3] = [
-        (&["ToSchema"], "API types belong in src/api/src/shapes"),
+        (&["ToSchema"], "API types belong in src/api-types"),
         (&["\"overloaded\""], "limits belong in src/control/src/limits.rs"),
         (&[".refusals()"], "report failures to `Service::note_failure`"),
     ];
     for (texts, rule) in rules {
         let mut found = naming("src/api/src", texts);
-        found.retain(|path| !path.starts_with(routes.join("tests")) && !path.starts_with(&shapes));
+        found.retain(|path| !path.starts_with(root().join("src/api/src/tests")));
         assert!(found.is_empty(), "{rule}: {found:#?}");
     }
 }

@@ -20,6 +20,8 @@ mod bad_input;
 mod bench;
 mod certificates;
 mod ci_scripts;
+#[cfg(feature = "oidc")]
+mod client;
 mod compat;
 mod completeness;
 mod content_fidelity;

@@ -8,3 +8,11 @@ pub mod exact_json;
 pub mod invisible_chars;
 pub mod query;
 pub mod statements;
+
+mod destinations;
+mod reports;
+mod resources;
+
+pub use destinations::*;
+pub use reports::*;
+pub use resources::*;

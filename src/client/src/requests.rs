@@ -1,0 +1,217 @@
+//! One function for each operation of the OpenAPI document, named after its operation ID.
+//!
+//! The arguments are the path parameters and then the body. Add query parameters with [`Request::query`]. The
+//! operations that only browsers, identity providers and Prometheus call are omitted.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use peat_gateway_api_types::*;
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::{Request, Stream};
+
+macro_rules! operations {
+    ($(
+        $name:ident($($id:ident),*): $method:ident $path:literal $(body $body:ty)? $(, form $form:ty)? => $response:ty;
+    )*) => {
+        $(
+            #[doc = concat!("`", stringify!($method), " ", $path, "`")]
+            pub fn $name($($id: impl Display,)* $(body: &$body)? $(form: &$form)?) -> Request<$response> {
+                Request::from_template(Method::$method, $path, &[$($id.to_string()),*])
+                    $(.body::<$body>(body))?
+                    $(.form::<$form>(form))?
+            }
+        )*
+
+        /// Describes each operation, for the comparison with the OpenAPI document.
+        #[cfg(test)]
+        pub(crate) const ALL: &[crate::tests::Operation] = &[$(
+            crate::tests::Operation {
+                name: stringify!($name),
+                ids: &[$(stringify!($id)),*],
+                method: stringify!($method),
+                path: $path,
+                body: concat!("", $(stringify!($body))? $(stringify!($form))?),
+                response: stringify!($response),
+            },
+        )*];
+    };
+}
+
+operations! {
+    list_bindings(): GET "/access/bindings" => Vec<BindingView>;
+    create_binding(): POST "/access/bindings" body BindingBody => BindingView;
+    delete_binding(binding_id): DELETE "/access/bindings/{binding_id}" => ();
+    check_access(): POST "/access/check" body AccessQuestion => AccessVerdict;
+    list_roles(): GET "/access/roles" => Vec<AccessRoleView>;
+    list_sessions(): GET "/access/sessions" => Vec<OpenSessionView>;
+    end_session(session_id): DELETE "/access/sessions/{session_id}" => ();
+    list_api_tokens(): GET "/access/tokens" => Vec<ApiTokenView>;
+    create_api_token(): POST "/access/tokens" body ApiTokenBody => ApiTokenView;
+    delete_api_token(api_token_id): DELETE "/access/tokens/{api_token_id}" => ();
+    rotate_api_token(api_token_id): POST "/access/tokens/{api_token_id}/rotate" body ApiTokenRotation => ApiTokenView;
+    list_approvals(org_id): GET "/orgs/{org_id}/approvals" => Vec<ApprovalView>;
+    request_approval(org_id): POST "/orgs/{org_id}/approvals" body ActApprovalBody => ApprovalView;
+    delete_approval(org_id, approval_id): DELETE "/orgs/{org_id}/approvals/{approval_id}" => ();
+    approve_act(org_id, approval_id): POST "/orgs/{org_id}/approvals/{approval_id}/approve" => ApprovalView;
+    get_two_person_rule(org_id): GET "/orgs/{org_id}/two-person-rule" => TwoPersonRule;
+    set_two_person_rule(org_id): PUT "/orgs/{org_id}/two-person-rule" body TwoPersonRule => TwoPersonRule;
+    delete_session(): DELETE "/session" body SignOutBody => ();
+    get_session(): GET "/session" => SessionView;
+    create_session(): POST "/session" => SessionView;
+
+    get_cluster_audit(): GET "/cluster/audit" => Vec<AuditEntryView>;
+    sign_cluster_audit(): POST "/cluster/audit/checkpoints" => AuditEntryView;
+    count_cluster_audit(): GET "/cluster/audit/count" => AuditCountView;
+    get_cluster_audit_entry(number): GET "/cluster/audit/entries/{number}" => AuditEntryView;
+    export_cluster_audit(): GET "/cluster/audit/export" => Stream;
+    end_cluster_audit_forwarding(): DELETE "/cluster/audit/forwarding" => ();
+    get_cluster_audit_forwarding(): GET "/cluster/audit/forwarding" => ForwardingAnswer;
+    set_cluster_audit_forwarding(): PUT "/cluster/audit/forwarding" body ForwardingBody => ForwardingAnswer;
+    get_cluster_audit_status(): GET "/cluster/audit/status" => ChainStatusView;
+    verify_cluster_audit(): GET "/cluster/audit/verify" => ReportView;
+    get_audit(org_id): GET "/orgs/{org_id}/audit" => Vec<AuditEntryView>;
+    sign_audit(org_id): POST "/orgs/{org_id}/audit/checkpoints" => AuditEntryView;
+    count_audit(org_id): GET "/orgs/{org_id}/audit/count" => AuditCountView;
+    get_audit_entry(org_id, number): GET "/orgs/{org_id}/audit/entries/{number}" => AuditEntryView;
+    export_audit(org_id): GET "/orgs/{org_id}/audit/export" => Stream;
+    end_audit_forwarding(org_id): DELETE "/orgs/{org_id}/audit/forwarding" => ();
+    get_audit_forwarding(org_id): GET "/orgs/{org_id}/audit/forwarding" => ForwardingAnswer;
+    set_audit_forwarding(org_id): PUT "/orgs/{org_id}/audit/forwarding" body ForwardingBody => ForwardingAnswer;
+    get_refused_devices(org_id): GET "/orgs/{org_id}/audit/refused-devices" => Vec<AuditEntryView>;
+    get_audit_status(org_id): GET "/orgs/{org_id}/audit/status" => ChainStatusView;
+    verify_audit(org_id): GET "/orgs/{org_id}/audit/verify" => ReportView;
+    get_admission(org_id, app_id, node_id): GET "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/admission" => DeviceAdmission;
+
+    list_all_certificates(): GET "/certificates" => Vec<DeviceView>;
+    list_certificates(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/certificates" => Vec<CertificateView>;
+    issue_certificate(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/certificates" body CertificateBody => CertificateView;
+    get_certificate(org_id, app_id, node_id): GET "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}" => CertificateView;
+    revoke_certificate(org_id, app_id, node_id): POST "/orgs/{org_id}/formations/{app_id}/certificates/{node_id}/revoke" body RevocationBody => RevokedView;
+    register_certificate(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/delegated-certificates" body RegistrationBody => CertificateView;
+    list_revocations(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/revocations" => Vec<RevocationView>;
+
+    get_cluster(): GET "/cluster" => ClusterView;
+    list_backups(): GET "/cluster/backups" => Vec<MemberBackups>;
+    back_up_now(): POST "/cluster/backups" => Vec<MemberBackups>;
+    init_cluster(): POST "/cluster/init" => ();
+    join_cluster(): POST "/cluster/join" body JoinRequest => ();
+    get_keys(): GET "/cluster/keys" => KeysView;
+    get_keys_in_use(): GET "/cluster/keys/in-use" => BTreeMap<String, u64>;
+    rewrap_keys(): POST "/cluster/keys/rewrap" body RewrapOrder => RewrapView;
+    rotate_keys(): POST "/cluster/keys/rotate" body RewrapOrder => RewrapView;
+    add_member(): POST "/cluster/members" body NewMember => MembershipChangedView;
+    remove_member(node_id): DELETE "/cluster/members/{node_id}" body Removal => MembershipChangedView;
+    promote_member(node_id): POST "/cluster/members/{node_id}/promote" body Promotion => MembershipChangedView;
+    release_cluster(): POST "/cluster/release" => ();
+    get_settings(): GET "/cluster/settings" => SettingsView;
+    update_settings(): PATCH "/cluster/settings" body SettingsPatch => SettingsView;
+    get_snapshot(): GET "/cluster/snapshot" => Stream;
+    transfer_leadership(): POST "/cluster/transfer" body Transfer => MembershipChangedView;
+    finish_upgrade(): POST "/cluster/upgrade" body UpgradeOrder => RaisedView;
+    list_vitals(): GET "/cluster/vitals" => Vec<MemberVitals>;
+
+    count_documents(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/collections" => DocumentCounts;
+    list_documents(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/documents" => Vec<SummaryView>;
+    get_document(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}" => DocumentView;
+    list_document_changes(org_id, app_id, document_id): GET "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes" => Vec<DocumentChange>;
+
+    list_all_enrollments(): GET "/enrollments" => Vec<InboxEntry>;
+    count_enrollments(): GET "/enrollments/counts" => InboxCounts;
+    decide_enrollments(): POST "/enrollments/decisions" body DecisionsBody => Vec<DecisionResult>;
+    begin_device_enrollment(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/device-code", form DeviceEnrollmentForm => DeviceCode;
+    enroll(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/enroll" body EnrollBody => EnrolledView;
+    list_enrollment_requests(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/enrollments" => Vec<EnrollmentRequestView>;
+    approve_enrollment(org_id, app_id, public_key): POST "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/approve" body ApprovalBody => CertificateView;
+    deny_enrollment(org_id, app_id, public_key): POST "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/deny" body DenialBody => EnrollmentRequestView;
+    reopen_enrollment(org_id, app_id, public_key): POST "/orgs/{org_id}/formations/{app_id}/enrollments/{public_key}/reopen" => EnrollmentRequestView;
+    renew_certificate(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/renew" body RenewBody => CertificateView;
+    exchange_token(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/token", form ExchangeForm => ExchangedView;
+
+    list_formations(org_id): GET "/orgs/{org_id}/formations" => Vec<FormationView>;
+    create_formation(org_id): POST "/orgs/{org_id}/formations" body FormationBody => FormationView;
+    delete_formation(org_id, app_id): DELETE "/orgs/{org_id}/formations/{app_id}" => Option<DeletionPreview>;
+    get_formation(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}" => FormationView;
+    update_formation(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}" body FormationPatch => FormationView;
+    list_affected_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/affected-devices" => Vec<AffectedDevice>;
+    get_mesh_credentials(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/credentials" => CredentialsView;
+    list_peers(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/peers" => Vec<PeerView>;
+    resume_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/resume" => FormationView;
+    suspend_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/suspend" => FormationView;
+
+    health(): GET "/health" => HealthView;
+    livez(): GET "/livez" => HealthView;
+    openapi(): GET "/openapi.json" => Value;
+    readyz(): GET "/readyz" => HealthView;
+
+    list_jobs(): GET "/jobs" => Vec<JobView>;
+    start_job(): POST "/jobs" body JobBody => JobView;
+    get_job(job_id): GET "/jobs/{job_id}" => JobView;
+    cancel_job(job_id): POST "/jobs/{job_id}/cancel" => JobView;
+
+    get_journal(org_id): GET "/orgs/{org_id}/journal" => Vec<EventView>;
+    follow_journal(org_id): GET "/orgs/{org_id}/journal/stream" => Stream;
+
+    list_organizations(): GET "/orgs" => Vec<OrganizationView>;
+    create_organization(): POST "/orgs" body NewOrganization => OrganizationView;
+    delete_organization(org_id): DELETE "/orgs/{org_id}" => Option<DeletionPreview>;
+    get_organization(org_id): GET "/orgs/{org_id}" => OrganizationView;
+    update_organization(org_id): PATCH "/orgs/{org_id}" body OrganizationPatch => OrganizationView;
+    get_usage(org_id): GET "/orgs/{org_id}/usage" => Usage;
+
+    list_completeness(): GET "/completeness" => Vec<FormationCompleteness>;
+    get_flow(): GET "/flow" => Vec<FlowSeries>;
+    search(): GET "/search" => Vec<SearchHit>;
+    watch(): GET "/watch" => Stream;
+
+    list_providers_of_platform(): GET "/access/idps" => Vec<ProviderView>;
+    create_provider_of_platform(): POST "/access/idps" body ProviderBody => ProviderView;
+    delete_provider_of_platform(idp_id): DELETE "/access/idps/{idp_id}" => ();
+    get_provider_of_platform(idp_id): GET "/access/idps/{idp_id}" => ProviderView;
+    update_provider_of_platform(idp_id): PATCH "/access/idps/{idp_id}" body ProviderBody => ProviderView;
+    check_provider_of_platform(idp_id): POST "/access/idps/{idp_id}/check" => ProviderCheckView;
+    list_providers(org_id): GET "/orgs/{org_id}/idps" => Vec<ProviderView>;
+    create_provider(org_id): POST "/orgs/{org_id}/idps" body ProviderBody => ProviderView;
+    delete_provider(org_id, idp_id): DELETE "/orgs/{org_id}/idps/{idp_id}" => ();
+    get_provider(org_id, idp_id): GET "/orgs/{org_id}/idps/{idp_id}" => ProviderView;
+    update_provider(org_id, idp_id): PATCH "/orgs/{org_id}/idps/{idp_id}" body ProviderBody => ProviderView;
+    check_provider(org_id, idp_id): POST "/orgs/{org_id}/idps/{idp_id}/check" => ProviderCheckView;
+    begin_sign_in_by_code(provider): POST "/session/device/{provider}" => DeviceCode;
+    begin_terminal_sign_in(provider): POST "/session/login/{provider}" body TerminalBody => TerminalSignIn;
+    list_sign_in_methods(): GET "/session/methods" => SignInMethods;
+    redeem_sign_in(provider): POST "/session/token/{provider}" body RedeemBody => Redeemed;
+
+    list_rules(org_id): GET "/orgs/{org_id}/policy-rules" => Vec<RuleView>;
+    create_rule(org_id): POST "/orgs/{org_id}/policy-rules" body RuleBody => RuleView;
+    simulate_rules(org_id): POST "/orgs/{org_id}/policy-rules/simulate" body SimulationBody => SimulationView;
+    delete_rule(org_id, rule_id): DELETE "/orgs/{org_id}/policy-rules/{rule_id}" => ();
+    get_rule(org_id, rule_id): GET "/orgs/{org_id}/policy-rules/{rule_id}" => RuleView;
+    replace_rule(org_id, rule_id): PUT "/orgs/{org_id}/policy-rules/{rule_id}" body RuleBody => RuleView;
+
+    list_sinks(org_id): GET "/orgs/{org_id}/sinks" => Vec<SinkView>;
+    create_sink(org_id): POST "/orgs/{org_id}/sinks" body SinkBody => SinkView;
+    test_new_sink(org_id): POST "/orgs/{org_id}/sinks/test" body SinkBody => AttemptView;
+    delete_sink(org_id, sink_id): DELETE "/orgs/{org_id}/sinks/{sink_id}" => Option<DeletionPreview>;
+    get_sink(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}" => SinkView;
+    update_sink(org_id, sink_id): PATCH "/orgs/{org_id}/sinks/{sink_id}" body SinkPatch => SinkView;
+    list_attempts(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/attempts" => Vec<AttemptView>;
+    get_credential_names(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/credentials" => CredentialNames;
+    get_cursor(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/cursor" => CursorView;
+    list_letters(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/dead-letters" => Vec<LetterView>;
+    discard_letters(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/dead-letters/discard" body DiscardBody => CountView;
+    redrive_letters(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/dead-letters/redrive" body RedriveBody => CountView;
+    get_letter(org_id, sink_id, sequence): GET "/orgs/{org_id}/sinks/{sink_id}/dead-letters/{sequence}" => OpenedLetterView;
+    pause_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/pause" => SinkView;
+    resume_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/resume" => SinkView;
+    seek_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/seek" body SeekBody => SinkView;
+    get_sink_status(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/status" => SinkStatus;
+    test_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/test" => AttemptView;
+
+    list_tokens(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/tokens" => Vec<TokenView>;
+    create_token(org_id): POST "/orgs/{org_id}/tokens" body TokenBody => TokenView;
+    delete_token(org_id, token_id): DELETE "/orgs/{org_id}/tokens/{token_id}" => ();
+    get_token(org_id, token_id): GET "/orgs/{org_id}/tokens/{token_id}" => TokenView;
+    revoke_token(org_id, token_id): POST "/orgs/{org_id}/tokens/{token_id}/revoke" => TokenView;
+}

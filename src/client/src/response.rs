@@ -1,0 +1,176 @@
+//! Successful responses, complete or streaming.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use bytes::Bytes;
+use peat_gateway_api_types::exact_json::ExactJson;
+use reqwest::Url;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::Error;
+use crate::error::root_cause;
+
+/// Idle timeout for a streamed response. It is long because the node counts rows before it starts sending.
+pub const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(300);
+/// Maximum size of a response body. A larger response is rejected.
+const BODY_BYTES_MAX: usize = 64 << 20;
+
+/// A successful response whose body has the type `T`.
+///
+/// The JSON is kept as received, so a program can pass on fields that were added after it was built.
+pub struct Response<T = Value> {
+    content: Content,
+    body: PhantomData<fn() -> T>,
+}
+
+/// The untyped part of a response.
+#[derive(Clone)]
+pub(crate) struct Content {
+    /// The base URL of the node that responded.
+    pub(crate) url: Url,
+    pub(crate) json: Value,
+    pub(crate) bytes: Vec<u8>,
+    /// Target of the `Link` header with `rel="next"`.
+    pub(crate) next: Option<String>,
+}
+
+impl<T> Response<T> {
+    pub(crate) fn new(content: Content) -> Self {
+        Self { content, body: PhantomData }
+    }
+
+    /// Returns the body as a `T`.
+    ///
+    /// # Errors
+    /// The body doesn't have that type, for example because a newer gateway added an enum variant.
+    pub fn decode(&self) -> Result<T, Error>
+    where
+        T: DeserializeOwned,
+    {
+        // Not from `json`, which has rounded the numbers in documents.
+        let bytes = if self.content.bytes.is_empty() { b"null" } else { &self.content.bytes[..] };
+        serde_json::from_slice(bytes).map_err(|error| unexpected(&self.content.url, error))
+    }
+
+    /// Returns the body as JSON, or `Null` if there is none.
+    pub fn json(&self) -> &Value {
+        &self.content.json
+    }
+
+    /// Like [`Response::json`], but consumes the response.
+    pub fn into_json(self) -> Value {
+        self.content.json
+    }
+
+    /// Returns the body with its numbers exactly as received; [`Response::json`] rounds them to 64 bits.
+    pub fn exact(&self) -> ExactJson {
+        ExactJson::parse(&self.content.bytes).unwrap_or(ExactJson::Plain(Value::Null))
+    }
+
+    /// Returns the path and query of the next page, if there is one.
+    pub fn next(&self) -> Option<&str> {
+        self.content.next.as_deref()
+    }
+
+    /// Returns a query parameter of the next page's URL.
+    pub fn next_parameter(&self, name: &str) -> Option<String> {
+        self.content.next_parameter(name)
+    }
+}
+
+impl Content {
+    pub(crate) fn next_parameter(&self, name: &str) -> Option<String> {
+        let next = self.url.join(self.next.as_deref()?).ok()?;
+        next.query_pairs().find(|(found, _)| found == name).map(|(_, value)| value.into_owned())
+    }
+}
+
+impl<T> Clone for Response<T> {
+    fn clone(&self) -> Self {
+        Self::new(self.content.clone())
+    }
+}
+
+/// Omits the body, which may contain secrets.
+impl<T> fmt::Debug for Response<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Response({} bytes from {})", self.content.bytes.len(), self.content.url)
+    }
+}
+
+/// A streaming response, such as an export, a snapshot or server-sent events.
+#[derive(Debug)]
+pub struct Stream {
+    pub(crate) response: reqwest::Response,
+    pub(crate) url: Url,
+}
+
+impl Stream {
+    /// Waits for the next chunk. Returns `None` at the end of the stream.
+    ///
+    /// # Errors
+    /// The connection was lost, or no data arrived for [`STREAM_STALL_TIMEOUT`].
+    pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
+        let reason = match tokio::time::timeout(STREAM_STALL_TIMEOUT, self.response.chunk()).await {
+            Ok(Ok(chunk)) => return Ok(chunk),
+            Ok(Err(error)) => format!("the stream was interrupted: {}", root_cause(&error)),
+            Err(_) => format!("no data received for {} s", STREAM_STALL_TIMEOUT.as_secs()),
+        };
+        Err(unexpected(&self.url, reason))
+    }
+}
+
+/// Reads a whole JSON response.
+pub(crate) async fn read(base: &Url, mut response: reqwest::Response) -> Result<Content, Error> {
+    let status = response.status();
+    let next = response.headers().get("link").and_then(|link| next_link(link.to_str().ok()?));
+    let mut bytes = Vec::new();
+    while let Some(chunk) =
+        response.chunk().await.map_err(|error| unexpected(base, root_cause(&error)))?
+    {
+        if bytes.len() + chunk.len() > BODY_BYTES_MAX {
+            return Err(unexpected(base, format!("more than {BODY_BYTES_MAX} bytes")));
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    let json = match bytes.is_empty() {
+        true => Value::Null,
+        false => serde_json::from_slice(&bytes)
+            .map_err(|error| unexpected(base, format!("status {status}, {error}")))?,
+    };
+    Ok(Content { url: base.clone(), json, bytes, next })
+}
+
+/// Reads the problem document of a failed request.
+pub(crate) async fn read_error(base: &Url, response: reqwest::Response) -> Error {
+    let status = response.status();
+    let json = match read(base, response).await {
+        Ok(content) => content.json,
+        // A proxy's error page isn't JSON, but its status still shows whether a write may have been applied.
+        Err(_) if matches!(status.as_u16(), 502 | 504) => Value::Null,
+        Err(error) => return error,
+    };
+    let text = |field: &str| json.get(field).and_then(Value::as_str).map(str::to_owned);
+    Error::Problem {
+        status: status.as_u16(),
+        code: text("code").unwrap_or_else(|| status.as_str().to_owned()),
+        detail: text("detail")
+            .or_else(|| text("title"))
+            .unwrap_or_else(|| format!("the gateway returned {status}")),
+    }
+}
+
+/// Returns the target of `rel="next"` in a `Link` header.
+fn next_link(header: &str) -> Option<String> {
+    header.split('<').skip(1).find_map(|link| {
+        let (target, parameters) = link.split_once('>')?;
+        parameters.contains("rel=\"next\"").then(|| target.to_owned())
+    })
+}
+
+pub(crate) fn unexpected(url: &Url, reason: impl fmt::Display) -> Error {
+    Error::Unexpected { url: url.to_string(), reason: reason.to_string() }
+}
