@@ -26,90 +26,90 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// Collects one sink's attempts and failures until they are reported.
 pub(crate) struct AttemptLog {
     sink: Sink,
-    page: Mutex<PendingReport>,
-    written: Notify,
+    pending: Mutex<PendingReport>,
+    changed: Notify,
 }
 
 #[derive(Default)]
 struct PendingReport {
     attempts: VecDeque<Attempt>,
-    trouble: Option<Trouble>,
+    failure: Option<Trouble>,
     halt: Option<HaltCause>,
 }
 
 impl AttemptLog {
     /// Creates an attempt log from the stored failure, so that a leader change doesn't reset the five-day
     /// limit.
-    pub(crate) fn new(sink: Sink, trouble: Option<Trouble>) -> Self {
+    pub(crate) fn new(sink: Sink, failure: Option<Trouble>) -> Self {
         Self {
             sink,
-            page: Mutex::new(PendingReport { trouble, ..PendingReport::default() }),
-            written: Notify::new(),
+            pending: Mutex::new(PendingReport { failure, ..PendingReport::default() }),
+            changed: Notify::new(),
         }
     }
 
     /// Records an attempt.
-    pub(crate) fn tried(&self, attempt: Attempt) {
-        self.write(|page| {
-            if page.attempts.len() == ATTEMPTS_KEPT {
-                page.attempts.pop_front();
+    pub(crate) fn record_attempt(&self, attempt: Attempt) {
+        self.update_pending(|pending| {
+            if pending.attempts.len() == ATTEMPTS_KEPT {
+                pending.attempts.pop_front();
             }
-            page.attempts.push_back(attempt);
+            pending.attempts.push_back(attempt);
         });
     }
 
     /// Records that the destination is failing, and the delay until the next attempt.
-    pub(crate) fn failing(&self, failure: &Failure, delay: Duration) {
+    pub(crate) fn record_failure(&self, failure: &Failure, delay: Duration) {
         let now = unix_ms();
-        self.write(|page| {
-            let since = page.trouble.as_ref().map_or(now, |trouble| trouble.since);
-            let (status, reason) = (failure.status, shortened(&failure.reason));
-            page.trouble =
+        self.update_pending(|pending| {
+            let since = pending.failure.as_ref().map_or(now, |previous| previous.since);
+            let (status, reason) = (failure.status, truncate(&failure.reason));
+            pending.failure =
                 Some(Trouble { since, status, reason, next_try_at: now + milliseconds(delay) });
             if now.saturating_sub(since) >= FAILING_MS_MAX {
-                page.halt.get_or_insert(HaltCause::Failing);
+                pending.halt.get_or_insert(HaltCause::Failing);
             }
         });
     }
 
     /// Clears the destination's failure state.
-    pub(crate) fn recovered(&self) {
-        if self.page().trouble.take().is_some() {
-            self.written.notify_one();
+    pub(crate) fn record_recovery(&self) {
+        if self.pending().failure.take().is_some() {
+            self.changed.notify_one();
         }
     }
 
     /// Requests that the cluster halt the sink.
     pub(crate) fn halt(&self, cause: HaltCause) {
-        self.write(|page| page.halt = Some(cause));
+        self.update_pending(|pending| pending.halt = Some(cause));
     }
 
     /// Reports new entries to the cluster until the future is dropped.
     pub(crate) async fn report<J: Journal>(&self, journal: &J) -> ! {
         let request = SinkType::read(&self.sink.sink_type)
-            .map(|settings| shortened(&settings.kind().request()));
+            .map(|settings| truncate(&settings.kind().request()));
         let request = request.unwrap_or_default();
         loop {
-            self.written.notified().await;
+            self.changed.notified().await;
             if let Err(error) = self.report_once(journal, &request).await {
                 tracing::debug!(sink = %self.sink.sink_id, %error, "failed to report sink status");
-                self.written.notify_one();
+                self.changed.notify_one();
             }
             tokio::time::sleep(REPORT_INTERVAL).await;
         }
     }
 
     async fn report_once<J: Journal>(&self, journal: &J, request: &str) -> Result<(), WorkError> {
-        let (news, halt) = {
-            let mut page = self.page();
-            let attempts = page
+        let (update, halt) = {
+            let mut pending = self.pending();
+            let attempts = pending
                 .attempts
                 .drain(..)
                 .map(|attempt| Attempt { request: request.to_owned(), ..attempt })
                 .collect();
-            (SinkNews::Tried { attempts, trouble: page.trouble.clone() }, page.halt.take())
+            (SinkNews::Tried { attempts, trouble: pending.failure.clone() }, pending.halt.take())
         };
-        journal.report(&self.sink, news).await?;
+        journal.report(&self.sink, update).await?;
         // If the halt fails to commit, it is requested again for as long as its cause persists.
         match halt {
             Some(cause) => halt_sink(journal, &self.sink, cause).await,
@@ -117,13 +117,13 @@ impl AttemptLog {
         }
     }
 
-    fn write(&self, change: impl FnOnce(&mut PendingReport)) {
-        change(&mut self.page());
-        self.written.notify_one();
+    fn update_pending(&self, change: impl FnOnce(&mut PendingReport)) {
+        change(&mut self.pending());
+        self.changed.notify_one();
     }
 
-    fn page(&self) -> MutexGuard<'_, PendingReport> {
-        self.page.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> MutexGuard<'_, PendingReport> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -142,25 +142,29 @@ pub(crate) async fn halt_sink<J: Journal>(
 }
 
 /// Builds the record of a completed attempt. The `request` field is left empty.
-pub fn attempt(batch: &[Delivery], result: &Result<Receipt, Failure>, took: Duration) -> Attempt {
-    let (status, answer) = match result {
-        Ok(receipt) => (receipt.status, &receipt.answer),
+pub fn attempt(
+    batch: &[Delivery],
+    result: &Result<Receipt, Failure>,
+    duration: Duration,
+) -> Attempt {
+    let (status, detail) = match result {
+        Ok(receipt) => (receipt.status, &receipt.detail),
         Err(failure) => (failure.status, &failure.reason),
     };
     Attempt {
         at: unix_ms(),
-        duration_ms: milliseconds(took),
+        duration_ms: milliseconds(duration),
         sequence: batch.first().map_or(0, |first| first.sequence),
         events: batch.len() as u64,
         bytes: batch.iter().map(|event| event.body.len() as u64).sum(),
         request: String::new(),
         delivered: result.is_ok(),
         status,
-        answer: shortened(answer),
+        answer: truncate(detail),
     }
 }
 
 /// Truncates text to the maximum length allowed in a command.
-pub(crate) fn shortened(text: &str) -> String {
+pub(crate) fn truncate(text: &str) -> String {
     text.split_at(text.floor_char_boundary(ANSWER_BYTES_MAX)).0.to_owned()
 }

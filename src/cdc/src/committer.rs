@@ -27,9 +27,9 @@ pub(crate) const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
 const ADVANCES_MAX: usize = 128;
 /// The backoff between commit attempts while the cluster is unavailable.
 const COMMIT_BACKOFF: Backoff = Backoff {
-    least: Duration::from_millis(20),
+    min: Duration::from_millis(20),
     first: Duration::from_millis(100),
-    most: Duration::from_secs(2),
+    max: Duration::from_secs(2),
 };
 
 /// Progress waiting to be committed, at most one entry per sink. If there are too many sinks for one command,
@@ -57,16 +57,16 @@ impl Pending {
 
     fn take(&self) -> Vec<CursorAdvance> {
         let Waiting { advances, last } = &mut *self.lock();
-        let behind = last.take().map_or(Bound::Unbounded, Bound::Excluded);
-        let turns = advances.range((behind, Bound::Unbounded)).chain(advances.iter());
-        let mut keys: Vec<_> = turns.take(ADVANCES_MAX).map(|(key, _)| key.clone()).collect();
+        let after = last.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let round_robin = advances.range((after, Bound::Unbounded)).chain(advances.iter());
+        let mut keys: Vec<_> = round_robin.take(ADVANCES_MAX).map(|(key, _)| key.clone()).collect();
         let taken = keys.iter().filter_map(|key| advances.remove(key)).collect();
         *last = keys.pop();
         taken
     }
 
     /// Requeues progress that could not be committed, unless the sink has submitted newer progress.
-    fn put_back(&self, failed: Vec<CursorAdvance>) {
+    fn requeue(&self, failed: Vec<CursorAdvance>) {
         let mut waiting = self.lock();
         for advance in failed {
             let key = (advance.org_id.clone(), advance.sink_id.clone());
@@ -84,15 +84,15 @@ impl Pending {
     }
 }
 
-/// Commits progress until `closing` is canceled, then one last time. Cancels `over` if the epoch has ended.
+/// Commits progress until `closing` is canceled, then one last time. Cancels `fenced` if the epoch has ended.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     pending: Arc<Pending>,
     closing: CancellationToken,
-    over: CancellationToken,
+    fenced: CancellationToken,
 ) {
     let mut failures = 0;
-    while !over.is_cancelled() {
+    while !fenced.is_cancelled() {
         let is_last = closing.is_cancelled();
         let advances = pending.take();
         if advances.is_empty() {
@@ -109,25 +109,25 @@ pub(crate) async fn run<J: Journal>(
         if planted(Bug::CursorNotReplicated) {
             continue;
         }
-        let began = Instant::now();
-        let pause = match journal.commit(advances.clone()).await {
+        let started = Instant::now();
+        let delay = match journal.commit(advances.clone()).await {
             Ok(()) => {
                 failures = 0;
                 COMMIT_INTERVAL
             }
-            Err(WorkError::Over) => {
-                over.cancel();
+            Err(WorkError::Fenced) => {
+                fenced.cancel();
                 return;
             }
-            Err(WorkError::Refused(refusal)) => {
+            Err(WorkError::Rejected(rejection)) => {
                 // Don't retry. These sinks' next progress is sent as a new command.
-                tracing::error!(reason = refusal.detail, "the cluster rejected a cursor commit");
+                tracing::error!(reason = rejection.detail, "the cluster rejected a cursor commit");
                 COMMIT_INTERVAL
             }
-            Err(WorkError::Later(reason)) => {
+            Err(WorkError::Retryable(reason)) => {
                 failures += 1;
                 tracing::warn!(%reason, failures, "failed to commit cursors; retrying");
-                pending.put_back(advances);
+                pending.requeue(advances);
                 COMMIT_BACKOFF.delay(failures)
             }
         };
@@ -135,7 +135,7 @@ pub(crate) async fn run<J: Journal>(
             return;
         }
         tokio::select! {
-            () = tokio::time::sleep_until(began + pause) => {}
+            () = tokio::time::sleep_until(started + delay) => {}
             () = closing.cancelled() => {}
         }
     }

@@ -23,7 +23,7 @@ use super::unwrap;
 use super::versions::summary;
 
 /// Maximum number of documents listed per scan. If there are more, the head records are scanned again.
-const LISTED_MAX: usize = 100_000;
+const SCAN_DOCUMENTS_MAX: usize = 100_000;
 
 /// Iterates over an organization's documents for one sink, at a fixed log index.
 pub(crate) struct Contents {
@@ -46,11 +46,11 @@ impl Contents {
         let (view, Sink { org_id, filter, created_at, .. }) = (self.view.as_ref(), &self.sink);
         self.listed = self.listed.split_off(&(after + 1));
         if self.listed.is_empty() {
-            self.listed = query::documents_changed_after(view, org_id, after, LISTED_MAX)?;
+            self.listed = query::documents_changed_after(view, org_id, after, SCAN_DOCUMENTS_MAX)?;
         }
-        let (mut events, mut bytes, mut reached) = (Vec::new(), 0, self.through);
+        let (mut events, mut bytes, mut covered) = (Vec::new(), 0, self.through);
         for (sequence, (app, key)) in self.listed.iter().take(READ_EVENTS_MAX) {
-            reached = *sequence;
+            covered = *sequence;
             let is_wanted = query::document(view, org_id, app, key)?.is_some_and(|head| {
                 let was_never_seen = head.deleted && head.last_modified < *created_at;
                 filter.matches(app, key, kind(&head)) && !was_never_seen
@@ -64,7 +64,7 @@ impl Contents {
                 break;
             }
         }
-        Ok((events, reached))
+        Ok((events, covered))
     }
 }
 

@@ -19,27 +19,27 @@ use super::journal::{BlockingReadError, Journal, WorkError, read_blocking};
 use super::sinks::Delivery;
 
 /// Maximum number of events per fetch.
-const FETCHED_MAX: usize = 16;
+const FETCH_EVENTS_MAX: usize = 16;
 /// The delay after a failed report or read.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Keeps a sink's dead letters in sync with the replicated state.
 pub(crate) struct DeadLetterSync<J> {
     journal: Arc<J>,
     sink: Sink,
     /// The worker's copy of the sink's dead letters.
-    pub(crate) letters: DeadLetters,
-    answers: FuturesUnordered<BoxFuture<'static, Completion>>,
+    pub(crate) queue: DeadLetters,
+    operations: FuturesUnordered<BoxFuture<'static, Completion>>,
     /// Whether a report, a read, or the delay after a failure is in progress. Only one runs at a time, so a
     /// read reflects all earlier reports.
-    is_talking: bool,
+    is_busy: bool,
     is_fetching: bool,
     /// Whether the stored dead letters have changed since the last read.
     is_stale: bool,
     /// The number of consecutive failed reports.
     failures: u32,
     /// Whether the cluster rejected the last report because the dead-letter queue was full.
-    found_no_room: bool,
+    is_queue_full: bool,
 }
 
 /// An action that the dead-letter sync requests from the worker.
@@ -48,42 +48,42 @@ pub(crate) enum Task {
     /// Acknowledge these events, which the cluster has stored as dead letters.
     Acknowledge(Vec<u64>),
     /// Redeliver these dead-lettered events.
-    Try(Vec<Delivery>),
+    Redeliver(Vec<Delivery>),
     /// No action is needed; only internal state changed.
     Nothing,
 }
 
 enum Completion {
-    Told(LetterReport, Result<(), WorkError>),
+    Reported(LetterReport, Result<(), WorkError>),
     Read(Result<Vec<DeadLetter>, BlockingReadError>),
     Fetched(Vec<(u64, Result<Option<Delivery>, Arc<BlockingReadError>>)>),
-    Rested,
+    BackoffElapsed,
 }
 
 impl<J: Journal> DeadLetterSync<J> {
     /// Creates the dead-letter sync from the dead letters stored in the cluster.
-    pub(crate) fn new(journal: Arc<J>, sink: Sink, kept: Vec<DeadLetter>) -> Self {
-        let letters = DeadLetters::new(sink.order.unwrap_or_default(), kept);
-        let answers = FuturesUnordered::new();
+    pub(crate) fn new(journal: Arc<J>, sink: Sink, stored: Vec<DeadLetter>) -> Self {
+        let queue = DeadLetters::new(sink.order.unwrap_or_default(), stored);
+        let operations = FuturesUnordered::new();
         Self {
             journal,
             sink,
-            letters,
-            answers,
-            is_talking: false,
+            queue,
+            operations,
+            is_busy: false,
             is_fetching: false,
             is_stale: false,
             failures: 0,
-            found_no_room: false,
+            is_queue_full: false,
         }
     }
 
-    /// Whether the dead-letter queue is full and will stay full until an operator intervenes. `wanted` is the
+    /// Whether the dead-letter queue is full and will stay full until an operator intervenes. `blocked_bytes` is the
     /// size of an event that is waiting to be dead-lettered.
-    pub(crate) fn is_full(&self, wanted: Option<usize>) -> bool {
+    pub(crate) fn is_full(&self, blocked_bytes: Option<usize>) -> bool {
         let lacks_room =
-            !self.is_talking && wanted.is_some_and(|bytes| !self.letters.has_room(bytes));
-        (lacks_room || self.found_no_room) && !self.is_stale && !self.letters.are_leaving()
+            !self.is_busy && blocked_bytes.is_some_and(|bytes| !self.queue.has_room(bytes));
+        (lacks_room || self.is_queue_full) && !self.is_stale && !self.queue.is_draining()
     }
 
     /// Schedules a reload of the dead letters.
@@ -91,61 +91,61 @@ impl<J: Journal> DeadLetterSync<J> {
         self.is_stale = true;
     }
 
-    /// Starts any reports, reads and fetches that are due. `may_try` specifies whether the sink can currently
+    /// Starts any reports, reads and fetches that are due. `can_deliver` specifies whether the sink can currently
     /// accept events.
-    pub(crate) fn begin(&mut self, may_try: bool) {
-        if !self.is_talking {
+    pub(crate) fn start_operations(&mut self, can_deliver: bool) {
+        if !self.is_busy {
             if std::mem::take(&mut self.is_stale) {
                 self.read();
             } else {
-                self.tell();
+                self.start_report();
             }
         }
-        if may_try && !self.is_fetching {
+        if can_deliver && !self.is_fetching {
             self.fetch();
         }
     }
 
     /// Waits for the next operation to complete. Returns `None` if none is in flight. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Option<Task> {
-        let answer = self.answers.next().await?;
-        Some(self.hear(answer))
+        let completion = self.operations.next().await?;
+        Some(self.handle_completion(completion))
     }
 
     /// Sends the remaining reports until `deadline`, and returns the sequences of the events that the cluster
     /// stored as dead letters.
     pub(crate) async fn finish(&mut self, deadline: Instant) -> Vec<u64> {
-        let mut kept = Vec::new();
+        let mut stored = Vec::new();
         loop {
-            if !self.is_talking && !self.tell() {
-                return kept;
+            if !self.is_busy && !self.start_report() {
+                return stored;
             }
-            match tokio::time::timeout_at(deadline, self.answers.next()).await {
-                Ok(Some(answer @ Completion::Told(_, Ok(())))) => {
-                    if let Task::Acknowledge(sequences) = self.hear(answer) {
-                        kept.extend(sequences);
+            match tokio::time::timeout_at(deadline, self.operations.next()).await {
+                Ok(Some(completion @ Completion::Reported(_, Ok(())))) => {
+                    if let Task::Acknowledge(sequences) = self.handle_completion(completion) {
+                        stored.extend(sequences);
                     }
                 }
-                Ok(Some(Completion::Read(_) | Completion::Rested)) => self.is_talking = false,
+                Ok(Some(Completion::Read(_) | Completion::BackoffElapsed)) => self.is_busy = false,
                 Ok(Some(Completion::Fetched(_))) => {}
                 // The next worker retries the events in a failed report.
-                Ok(Some(Completion::Told(..)) | None) | Err(_) => return kept,
+                Ok(Some(Completion::Reported(..)) | None) | Err(_) => return stored,
             }
         }
     }
 
-    fn hear(&mut self, answer: Completion) -> Task {
-        match answer {
-            Completion::Told(report, Ok(())) => {
-                self.is_talking = false;
+    fn handle_completion(&mut self, completion: Completion) -> Task {
+        match completion {
+            Completion::Reported(report, Ok(())) => {
+                self.is_busy = false;
                 self.failures = 0;
-                self.found_no_room = false;
-                self.letters.told(&report);
+                self.is_queue_full = false;
+                self.queue.record_committed(&report);
                 let sequences = report.set_aside.iter().map(|event| event.sequence).collect();
                 Task::Acknowledge(sequences)
             }
-            Completion::Told(report, Err(error)) => {
-                self.found_no_room = matches!(&error, WorkError::Refused(refusal) if refusal.code == code::DEAD_LETTERS_FULL);
+            Completion::Reported(report, Err(error)) => {
+                self.is_queue_full = matches!(&error, WorkError::Rejected(rejection) if rejection.code == code::DEAD_LETTERS_FULL);
                 self.failures = self.failures.saturating_add(1);
                 // Log at exponentially growing intervals, so that a full queue doesn't flood the log.
                 if self.failures.is_power_of_two() {
@@ -156,24 +156,24 @@ impl<J: Journal> DeadLetterSync<J> {
                         "failed to record dead-letter updates; retrying"
                     );
                 }
-                self.letters.put_back(report);
-                self.rest();
+                self.queue.requeue(report);
+                self.start_backoff();
                 Task::Nothing
             }
-            Completion::Read(Ok(kept)) => {
-                self.found_no_room = false;
-                self.is_talking = false;
-                self.letters.replace(kept);
+            Completion::Read(Ok(stored)) => {
+                self.is_queue_full = false;
+                self.is_busy = false;
+                self.queue.replace(stored);
                 Task::Nothing
             }
             Completion::Read(Err(reason)) => {
                 tracing::error!(sink = %self.sink.sink_id, %reason, "failed to read dead letters");
                 self.is_stale = true;
-                self.rest();
+                self.start_backoff();
                 Task::Nothing
             }
-            Completion::Rested => {
-                self.is_talking = false;
+            Completion::BackoffElapsed => {
+                self.is_busy = false;
                 Task::Nothing
             }
             Completion::Fetched(fetched) => {
@@ -182,65 +182,65 @@ impl<J: Journal> DeadLetterSync<J> {
                 for (sequence, event) in fetched {
                     match event {
                         Ok(Some(delivery)) => due.push(delivery),
-                        Ok(None) => self.letters.discarded(sequence),
+                        Ok(None) => self.queue.record_discarded(sequence),
                         Err(reason) => {
                             tracing::error!(sequence, %reason, "failed to read a dead letter");
-                            self.letters.not_tried(sequence);
+                            self.queue.record_fetch_failure(sequence);
                             has_failed = true;
                         }
                     }
                 }
                 if has_failed {
                     self.is_stale = true;
-                    if !self.is_talking {
-                        self.rest();
+                    if !self.is_busy {
+                        self.start_backoff();
                     }
                 }
-                Task::Try(due)
+                Task::Redeliver(due)
             }
         }
     }
 
     /// Starts reporting new results to the cluster; returns whether there were any.
-    fn tell(&mut self) -> bool {
-        let Some(report) = self.letters.take_news() else { return false };
-        self.is_talking = true;
+    fn start_report(&mut self) -> bool {
+        let Some(report) = self.queue.take_report() else { return false };
+        self.is_busy = true;
         let (journal, sink) = (Arc::clone(&self.journal), self.sink.clone());
-        let unjournalled = self.letters.unjournalled(&report);
-        self.answers.push(Box::pin(async move {
-            let told = journal.settle(&sink, report.clone(), unjournalled).await;
-            Completion::Told(report, told)
+        let unjournaled = self.queue.unjournaled(&report);
+        self.operations.push(Box::pin(async move {
+            let result = journal.update_dead_letters(&sink, report.clone(), unjournaled).await;
+            Completion::Reported(report, result)
         }));
         true
     }
 
     fn read(&mut self) {
-        self.is_talking = true;
+        self.is_busy = true;
         let sink = self.sink.clone();
         let read = read_blocking(&self.journal, move |journal| {
-            journal.letters(&sink.org_id, &sink.sink_id)
+            journal.dead_letters(&sink.org_id, &sink.sink_id)
         });
-        self.answers.push(Box::pin(read.map(Completion::Read)));
+        self.operations.push(Box::pin(read.map(Completion::Read)));
     }
 
     fn fetch(&mut self) {
-        let sequences = self.letters.take_ready(FETCHED_MAX);
+        let sequences = self.queue.take_ready(FETCH_EVENTS_MAX);
         if sequences.is_empty() {
             return;
         }
         self.is_fetching = true;
         let Sink { org_id, sink_id, unwrap_value, .. } = self.sink.clone();
-        let asked = sequences.clone();
+        let requested = sequences.clone();
         let read = read_blocking(&self.journal, move |journal| {
             let one = |sequence: &u64| {
-                let event = journal.letter_event(&org_id, &sink_id, *sequence)?;
+                let event = journal.dead_letter_event(&org_id, &sink_id, *sequence)?;
                 Ok(event.map(|event| {
                     feed::delivery(&org_id, &super::unwrap::for_sink(unwrap_value, &event), true)
                 }))
             };
-            asked.iter().map(one).collect::<Result<Vec<_>, ReadError>>()
+            requested.iter().map(one).collect::<Result<Vec<_>, ReadError>>()
         });
-        self.answers.push(Box::pin(read.map(move |read| {
+        self.operations.push(Box::pin(read.map(move |read| {
             let events = match read {
                 Ok(events) => events.into_iter().map(Ok).collect(),
                 Err(reason) => vec![Err(Arc::new(reason)); sequences.len()],
@@ -249,8 +249,9 @@ impl<J: Journal> DeadLetterSync<J> {
         })));
     }
 
-    fn rest(&mut self) {
-        self.is_talking = true;
-        self.answers.push(Box::pin(tokio::time::sleep(PAUSE).map(|()| Completion::Rested)));
+    fn start_backoff(&mut self) {
+        self.is_busy = true;
+        self.operations
+            .push(Box::pin(tokio::time::sleep(RETRY_DELAY).map(|()| Completion::BackoffElapsed)));
     }
 }

@@ -54,8 +54,8 @@ struct ProvenanceFields<'a> {
 ///
 /// The patches are the journaled JSON text with line breaks removed. Invalid JSON is sent as a JSON string
 /// and empty text as `null`, so that one corrupt field can't block a sink.
-pub(crate) fn encode(org: &OrgId, journalled: &JournalledEvent) -> Bytes {
-    let JournalledEvent { sequence, event } = journalled;
+pub(crate) fn encode(org: &OrgId, stored: &JournalledEvent) -> Bytes {
+    let JournalledEvent { sequence, event } = stored;
     let head = json(&Head {
         org_id: org.as_str(),
         app_id: event.app_id.as_str(),

@@ -135,16 +135,16 @@ async fn read<J: Journal>(
 }
 
 /// Encodes an event for delivery.
-pub(crate) fn delivery(org: &OrgId, journalled: &JournalledEvent, is_letter: bool) -> Delivery {
+pub(crate) fn delivery(org: &OrgId, stored: &JournalledEvent, is_letter: bool) -> Delivery {
     Delivery {
-        sequence: journalled.sequence,
-        event_id: journalled.event.event_id,
-        app: journalled.event.app_id.clone(),
-        document: journalled.event.document.clone(),
-        observed_at: journalled.event.observed_at,
-        body: encoder::encode(org, journalled),
+        sequence: stored.sequence,
+        event_id: stored.event.event_id,
+        app: stored.event.app_id.clone(),
+        document: stored.event.document.clone(),
+        observed_at: stored.event.observed_at,
+        body: encoder::encode(org, stored),
         is_letter,
-        kind: journalled.event.kind.word(),
+        kind: stored.event.kind.word(),
         unjournalled: None,
     }
 }

@@ -52,13 +52,13 @@ pub(crate) struct JournalExtent {
 pub(crate) enum WorkError {
     /// This node is no longer the leader, so further proposals have no effect.
     #[error("this leader's epoch has ended")]
-    Over,
+    Fenced,
     /// The command may succeed later, and is safe to retry.
     #[error("could not commit: {0}")]
-    Later(String),
+    Retryable(String),
     /// The state machine rejected the command, and would also reject a retry.
     #[error("the command was rejected: {}", .0.detail)]
-    Refused(Refusal),
+    Rejected(Refusal),
 }
 
 /// Why a sink's credentials could not be loaded.
@@ -97,7 +97,7 @@ pub(crate) fn read_blocking<J: Journal, T: Send + 'static>(
 }
 
 /// Events to be dead-lettered that aren't in the journal, keyed by sequence.
-pub(crate) type Unjournalled = BTreeMap<u64, Arc<JournalEvent>>;
+pub(crate) type UnjournaledEvents = BTreeMap<u64, Arc<JournalEvent>>;
 
 /// The reads and commands that delivery needs from the cluster. Tests use an in-memory implementation.
 pub(crate) trait Journal: Send + Sync + 'static {
@@ -111,7 +111,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
     fn enabled_sinks(&self) -> Result<Vec<Sink>, ReadError>;
 
     /// Returns an organization's enabled sinks, each with the sequence after which it needs the journal.
-    fn holders(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;
+    fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError>;
 
     /// Returns a view of the current state, for reading documents.
     fn view(&self) -> Box<dyn Reader + Send>;
@@ -133,13 +133,13 @@ pub(crate) trait Journal: Send + Sync + 'static {
 
     /// Whether failed events can be dead-lettered. This is `false` until an upgrade from a release without
     /// dead letters is finished.
-    fn keeps_letters(&self) -> Result<bool, ReadError>;
+    fn supports_dead_letters(&self) -> Result<bool, ReadError>;
 
     /// Returns a sink's dead letters, oldest first.
-    fn letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError>;
+    fn dead_letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError>;
 
     /// Returns a dead letter's event, or `None` if the dead letter no longer exists.
-    fn letter_event(
+    fn dead_letter_event(
         &self,
         org: &OrgId,
         sink: &SinkId,
@@ -147,18 +147,18 @@ pub(crate) trait Journal: Send + Sync + 'static {
     ) -> Result<Option<JournalledEvent>, ReadError>;
 
     /// Records new dead letters and the results of redrives.
-    fn settle(
+    fn update_dead_letters(
         &self,
         sink: &Sink,
         report: LetterReport,
-        unjournalled: Unjournalled,
+        unjournaled: UnjournaledEvents,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
     /// Records a report about a sink's delivery, unless the sink has changed since.
     fn report(
         &self,
         sink: &Sink,
-        news: SinkNews,
+        update: SinkNews,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
     /// Moves cursors forward.
@@ -223,14 +223,14 @@ impl ReplicatedJournal {
     async fn propose(&self, command: Command) -> Result<(), WorkError> {
         match self.work.propose(command).await {
             Ok(committed) => match committed.outcome {
-                Outcome::Refused(refusal) if refusal.kind == RefusalKind::Fenced => {
-                    Err(WorkError::Over)
+                Outcome::Refused(rejection) if rejection.kind == RefusalKind::Fenced => {
+                    Err(WorkError::Fenced)
                 }
-                Outcome::Refused(refusal) => Err(WorkError::Refused(refusal)),
+                Outcome::Refused(rejection) => Err(WorkError::Rejected(rejection)),
                 _ => Ok(()),
             },
-            Err(ProposeError::NotLeader) => Err(WorkError::Over),
-            Err(error) => Err(WorkError::Later(error.to_string())),
+            Err(ProposeError::NotLeader) => Err(WorkError::Fenced),
+            Err(error) => Err(WorkError::Retryable(error.to_string())),
         }
     }
 }
@@ -249,7 +249,7 @@ impl Journal for ReplicatedJournal {
         Ok(sinks.into_iter().filter(|sink| sink.enabled).collect())
     }
 
-    fn holders(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
+    fn sink_positions(&self, org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
         let view = self.work.handle.local_view();
         let enabled =
             query::sinks(&view, org, None, usize::MAX)?.into_iter().filter(|sink| sink.enabled);
@@ -290,16 +290,16 @@ impl Journal for ReplicatedJournal {
         Ok(settings.map_or(u64::MAX, |settings| settings.journal_retention_ms))
     }
 
-    fn keeps_letters(&self) -> Result<bool, ReadError> {
+    fn supports_dead_letters(&self) -> Result<bool, ReadError> {
         let settings = query::settings(&self.work.handle.local_view())?;
         Ok(settings.is_some_and(|settings| settings.version >= DELIVERY_FROM))
     }
 
-    fn letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError> {
+    fn dead_letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError> {
         query::letters(&self.work.handle.local_view(), org, sink, None, usize::MAX)
     }
 
-    fn letter_event(
+    fn dead_letter_event(
         &self,
         org: &OrgId,
         sink: &SinkId,
@@ -308,20 +308,22 @@ impl Journal for ReplicatedJournal {
         query::letter_event(&self.work.handle.local_view(), org, sink, sequence)
     }
 
-    async fn settle(
+    async fn update_dead_letters(
         &self,
         sink: &Sink,
         mut report: LetterReport,
-        unjournalled: Unjournalled,
+        unjournaled: UnjournaledEvents,
     ) -> Result<(), WorkError> {
         if self.work.handle.cluster_version() < IDENTITY_FROM {
             report.drop_answer_headers();
         }
-        for refused in &mut report.set_aside {
-            let Some(event) = unjournalled.get(&refused.sequence) else { continue };
-            refused.staged = match self.stage(&sink.org_id, refused.sequence, event).await {
+        for entry in &mut report.set_aside {
+            let Some(event) = unjournaled.get(&entry.sequence) else { continue };
+            entry.staged = match self.stage(&sink.org_id, entry.sequence, event).await {
                 // The document was deleted with its formation, so there is nothing left to deliver.
-                Err(WorkError::Refused(refusal)) if refusal.code == code::FORMATION_NOT_FOUND => {
+                Err(WorkError::Rejected(rejection))
+                    if rejection.code == code::FORMATION_NOT_FOUND =>
+                {
                     None
                 }
                 staged => Some(staged?),
@@ -333,13 +335,13 @@ impl Journal for ReplicatedJournal {
         self.propose(Command::SettleLetters(command)).await
     }
 
-    async fn report(&self, sink: &Sink, news: SinkNews) -> Result<(), WorkError> {
-        if !matches!(self.keeps_letters(), Ok(true)) {
-            return Err(WorkError::Later("the cluster upgrade is not finished".to_owned()));
+    async fn report(&self, sink: &Sink, update: SinkNews) -> Result<(), WorkError> {
+        if !matches!(self.supports_dead_letters(), Ok(true)) {
+            return Err(WorkError::Retryable("the cluster upgrade is not finished".to_owned()));
         }
         let (org_id, sink_id) = (sink.org_id.clone(), sink.sink_id.clone());
         let command =
-            ReportSink { fence: self.work.fence, org_id, sink_id, revision: sink.revision, news };
+            ReportSink { fence: self.work.fence, org_id, sink_id, revision: sink.revision, update };
         self.propose(Command::ReportSink(command)).await
     }
 
@@ -357,12 +359,12 @@ impl Journal for ReplicatedJournal {
         &self,
         sink: &Sink,
     ) -> Result<Option<Zeroizing<Vec<u8>>>, CredentialsError> {
-        let (sealed, settings) = {
+        let (encrypted, settings) = {
             let view = self.work.handle.local_view();
-            let sealed = query::sink_credentials(&view, &sink.org_id, &sink.sink_id)?;
-            (sealed, query::settings(&view)?)
+            let encrypted = query::sink_credentials(&view, &sink.org_id, &sink.sink_id)?;
+            (encrypted, query::settings(&view)?)
         };
-        let Some(sealed) = sealed else {
+        let Some(encrypted) = encrypted else {
             return Ok(None);
         };
         let settings = settings.ok_or(CredentialsError::NotInitialized)?;
@@ -371,9 +373,9 @@ impl Journal for ReplicatedJournal {
             org: sink.org_id.as_str(),
             kind: SecretKind::SinkCredentials,
             record: sink.sink_id.as_str(),
-            version: sealed.record_version,
+            version: encrypted.record_version,
         };
-        Ok(Some(self.work.keyring.open(&binding, &sealed.envelope).await?))
+        Ok(Some(self.work.keyring.open(&binding, &encrypted.envelope).await?))
     }
 }
 

@@ -20,14 +20,14 @@ pub(crate) const WINDOW_EVENTS_MAX: usize = 4096;
 pub(crate) const WINDOW_BYTES_MAX: usize = 16 << 20;
 /// Events larger than this are sent alone. Size is the most common reason for a rejection, and bisecting a
 /// batch to find the event would redeliver its neighbors.
-const ALONE_BYTES: usize = 256 << 10;
+const UNBATCHED_BYTES_MIN: usize = 256 << 10;
 
 /// All lanes of one sink.
 pub(crate) struct Lanes {
     lanes: Vec<Lane>,
     /// Lanes that can start an attempt, in FIFO order.
     ready: VecDeque<usize>,
-    shape: DeliveryLimits,
+    limits: DeliveryLimits,
     /// The number of events queued or in flight.
     events: usize,
     /// The total body size of all queued events.
@@ -38,7 +38,7 @@ pub(crate) struct Lanes {
 struct Lane {
     queue: VecDeque<Delivery>,
     /// Whether the lane is ready, in flight or parked, and so must not be added to the ready queue again.
-    engaged: bool,
+    is_scheduled: bool,
     /// The number of consecutive failed attempts for the first event.
     failures: u32,
     failing_since: Option<Instant>,
@@ -48,10 +48,10 @@ struct Lane {
 
 impl Lanes {
     /// Builds empty lanes.
-    pub(crate) fn new(shape: DeliveryLimits) -> Self {
+    pub(crate) fn new(limits: DeliveryLimits) -> Self {
         let mut lanes = Vec::new();
-        lanes.resize_with(shape.lanes.max(1), Lane::default);
-        Self { lanes, ready: VecDeque::new(), shape, events: 0, bytes: 0 }
+        lanes.resize_with(limits.lanes.max(1), Lane::default);
+        Self { lanes, ready: VecDeque::new(), limits, events: 0, bytes: 0 }
     }
 
     /// Whether there is room for an event of this size.
@@ -67,8 +67,8 @@ impl Lanes {
         let index = self.index(&delivery);
         let lane = &mut self.lanes[index];
         lane.queue.push_back(delivery);
-        if !lane.engaged {
-            lane.engaged = true;
+        if !lane.is_scheduled {
+            lane.is_scheduled = true;
             self.ready.push_back(index);
         }
     }
@@ -82,14 +82,18 @@ impl Lanes {
     pub(crate) fn next_attempt(&mut self) -> Option<(usize, Vec<Delivery>)> {
         let index = self.ready.pop_front()?;
         let Lane { queue, batch_events, .. } = &mut self.lanes[index];
-        let most = batch_events.unwrap_or(self.shape.batch_events);
+        let limit = batch_events.unwrap_or(self.limits.batch_events);
         let mut batch: Vec<Delivery> = Vec::new();
         let mut bytes = 0;
         while let Some(next) = queue.front() {
-            let is_over = batch.len() >= most
-                || batch.first().into_iter().chain([next]).any(|one| one.body.len() > ALONE_BYTES)
-                || bytes + next.body.len() > self.shape.batch_bytes;
-            if is_over && !batch.is_empty() {
+            let is_full = batch.len() >= limit
+                || batch
+                    .first()
+                    .into_iter()
+                    .chain([next])
+                    .any(|one| one.body.len() > UNBATCHED_BYTES_MIN)
+                || bytes + next.body.len() > self.limits.batch_bytes;
+            if is_full && !batch.is_empty() {
                 break;
             }
             bytes += next.body.len();
@@ -105,40 +109,42 @@ impl Lanes {
     }
 
     /// Removes and returns a lane's queued events of the same document as `first`.
-    pub(crate) fn withdraw(&mut self, index: usize, first: &Delivery) -> Vec<Delivery> {
+    pub(crate) fn remove_document(&mut self, index: usize, first: &Delivery) -> Vec<Delivery> {
         let queue = std::mem::take(&mut self.lanes[index].queue);
         let is_same = |one: &Delivery| one.document == first.document && one.app == first.app;
-        let (withdrawn, left): (Vec<_>, Vec<_>) = queue.into_iter().partition(is_same);
+        let (removed, left): (Vec<_>, Vec<_>) = queue.into_iter().partition(is_same);
         self.lanes[index].queue = left.into();
-        self.forget(&withdrawn);
-        withdrawn
+        self.release(&removed);
+        removed
     }
 
-    fn forget(&mut self, gone: &[Delivery]) {
-        self.events -= gone.len();
-        self.bytes -= gone.iter().map(|delivery| delivery.body.len()).sum::<usize>();
+    fn release(&mut self, removed: &[Delivery]) {
+        self.events -= removed.len();
+        self.bytes -= removed.iter().map(|delivery| delivery.body.len()).sum::<usize>();
     }
 
     /// Releases a batch that was delivered or dead-lettered, so that the lane continues.
-    pub(crate) fn done(&mut self, index: usize, batch: &[Delivery]) {
-        self.forget(batch);
+    pub(crate) fn complete(&mut self, index: usize, batch: &[Delivery]) {
+        self.release(batch);
         let lane = &mut self.lanes[index];
         lane.failures = 0;
         lane.failing_since = None;
-        lane.batch_events =
-            lane.batch_events.map(|most| most * 2).filter(|most| *most < self.shape.batch_events);
-        lane.engaged = !lane.queue.is_empty();
-        if lane.engaged {
+        lane.batch_events = lane
+            .batch_events
+            .map(|limit| limit * 2)
+            .filter(|limit| *limit < self.limits.batch_events);
+        lane.is_scheduled = !lane.queue.is_empty();
+        if lane.is_scheduled {
             self.ready.push_back(index);
         }
     }
 
     /// Requeues a batch at the front and parks the lane until [`Lanes::wake`]. Returns the number of times
     /// that its first event has failed.
-    pub(crate) fn failed(&mut self, index: usize, batch: Vec<Delivery>) -> u32 {
+    pub(crate) fn park(&mut self, index: usize, batch: Vec<Delivery>) -> u32 {
         let lane = &mut self.lanes[index];
         #[cfg(feature = "mutants")]
-        let batch = behind_others(&mut lane.queue, batch);
+        let batch = requeue_at_back(&mut lane.queue, batch);
         for delivery in batch.into_iter().rev() {
             lane.queue.push_front(delivery);
         }
@@ -148,7 +154,7 @@ impl Lanes {
     }
 
     /// Requeues a batch at the front, to retry when the circuit breaker allows. Not counted as a lane failure.
-    pub(crate) fn returned(&mut self, index: usize, batch: Vec<Delivery>) {
+    pub(crate) fn requeue(&mut self, index: usize, batch: Vec<Delivery>) {
         let lane = &mut self.lanes[index];
         for delivery in batch.into_iter().rev() {
             lane.queue.push_front(delivery);
@@ -162,7 +168,7 @@ impl Lanes {
     }
 
     /// Whether no events are queued or in flight.
-    pub(crate) fn are_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.events == 0
     }
 
@@ -181,7 +187,7 @@ impl Lanes {
 
 /// Moves a failed batch to the end of the queue, if that injected bug is enabled.
 #[cfg(feature = "mutants")]
-fn behind_others(queue: &mut VecDeque<Delivery>, batch: Vec<Delivery>) -> Vec<Delivery> {
+fn requeue_at_back(queue: &mut VecDeque<Delivery>, batch: Vec<Delivery>) -> Vec<Delivery> {
     use peat_gateway_cluster::bugs::{Bug, planted};
     if !planted(Bug::RetryBehindOthers) {
         return batch;

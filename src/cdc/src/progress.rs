@@ -38,7 +38,7 @@ impl Progress {
             outstanding: BTreeMap::new(),
             taken: cursor.acknowledged,
         };
-        progress.absorb();
+        progress.merge_ranges();
         progress
     }
 
@@ -70,7 +70,7 @@ impl Progress {
     }
 
     /// Skips the events up to `through` that weren't taken because they don't match the sink's filter.
-    pub(crate) fn pass(&mut self, through: u64) {
+    pub(crate) fn skip_through(&mut self, through: u64) {
         self.taken = self.taken.max(through);
         self.advance();
     }
@@ -113,11 +113,11 @@ impl Progress {
     fn advance(&mut self) {
         let through = self.outstanding.keys().next().map_or(self.taken, |lowest| lowest - 1);
         self.acknowledged = self.acknowledged.max(through);
-        self.absorb();
+        self.merge_ranges();
     }
 
     /// Merges the ranges that the watermark has reached into the watermark.
-    fn absorb(&mut self) {
+    fn merge_ranges(&mut self) {
         while let Some((&first, &last)) = self.ahead.first_key_value() {
             if first > self.acknowledged.saturating_add(1) {
                 break;

@@ -2,7 +2,7 @@
 //!
 //! This module only computes delays; `worker::failures` decides when to stop retrying. A rejected event is
 //! dead-lettered as soon as it fails in a batch of its own. An event that fails transiently is dead-lettered
-//! after the sink's `attempts_max` attempts or, if that is unset, after at least `TRIES_MAX` attempts during
+//! after the sink's `attempts_max` attempts or, if that is unset, after at least `DEFAULT_ATTEMPTS_MAX` attempts during
 //! which other events were delivered. If an event can't be dead-lettered, it is retried. While the
 //! destination is down, retries continue until the sink is disabled after five days. No event is dropped.
 
@@ -14,24 +14,24 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
     /// Minimum delay.
-    pub(crate) least: Duration,
+    pub(crate) min: Duration,
     /// The ceiling of the first delay.
     pub(crate) first: Duration,
     /// Maximum value of the ceiling.
-    pub(crate) most: Duration,
+    pub(crate) max: Duration,
 }
 
 impl Backoff {
     /// Returns the delay after the given number of failed attempts (1 after the first).
     pub(crate) fn delay(&self, failures: u32) -> Duration {
-        let span = self.ceiling(failures).saturating_sub(self.least);
-        self.least + span.mul_f64(fastrand::f64())
+        let span = self.ceiling(failures).saturating_sub(self.min);
+        self.min + span.mul_f64(fastrand::f64())
     }
 
     /// Returns the maximum delay after the given number of failed attempts.
     pub(crate) fn ceiling(&self, failures: u32) -> Duration {
         let doublings = failures.saturating_sub(1).min(31);
-        self.first.saturating_mul(1 << doublings).min(self.most)
+        self.first.saturating_mul(1 << doublings).min(self.max)
     }
 }
 
@@ -50,19 +50,19 @@ pub(crate) struct RetryPolicy {
 
 impl Default for RetryPolicy {
     fn default() -> Self {
-        let quick = Backoff {
-            least: Duration::ZERO,
+        let fast = Backoff {
+            min: Duration::ZERO,
             first: Duration::from_millis(100),
-            most: Duration::from_secs(30),
+            max: Duration::from_secs(30),
         };
         Self {
-            transient: quick,
+            transient: fast,
             rejected: Backoff {
-                least: Duration::from_secs(5),
+                min: Duration::from_secs(5),
                 first: Duration::from_secs(10),
-                most: Duration::from_secs(300),
+                max: Duration::from_secs(300),
             },
-            down: Backoff { least: Duration::from_millis(50), ..quick },
+            down: Backoff { min: Duration::from_millis(50), ..fast },
             retry_after_max: Duration::from_secs(3600),
         }
     }

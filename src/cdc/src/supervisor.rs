@@ -27,7 +27,7 @@ const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Maximum interval between reconciliations, so that a worker that has exited is restarted.
 const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// Timeout for the final cursor commit when delivery stops.
-const LAST_COMMIT_TIME: Duration = Duration::from_millis(700);
+const FINAL_COMMIT_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Delivery timing parameters. Tests use shorter delays.
 #[derive(Clone, Copy, Debug)]
@@ -45,9 +45,9 @@ impl Default for Timing {
         Self {
             retries: RetryPolicy::default(),
             start: Backoff {
-                least: Duration::from_millis(100),
+                min: Duration::from_millis(100),
                 first: Duration::from_secs(1),
-                most: Duration::from_secs(60),
+                max: Duration::from_secs(60),
             },
             trim_interval: Duration::from_secs(2),
         }
@@ -66,27 +66,27 @@ pub(crate) async fn run<J: Journal>(
     timing: Timing,
     shutdown: CancellationToken,
 ) {
-    let over = CancellationToken::new();
+    let fenced = CancellationToken::new();
     let closing = CancellationToken::new();
     let commits = Arc::new(Pending::default());
     let committer = tokio::spawn(committer::run(
         Arc::clone(&journal),
         Arc::clone(&commits),
         closing.clone(),
-        over.clone(),
+        fenced.clone(),
     ));
     let trimmer_stop = CancellationToken::new();
     let trimmer = tokio::spawn(trimmer::run(
         Arc::clone(&journal),
         timing.trim_interval,
         trimmer_stop.clone(),
-        over.clone(),
+        fenced.clone(),
     ));
     let environment = Arc::new(Environment { journal, settings, metrics, timing, commits });
     let mut workers = Workers { environment, running: BTreeMap::new() };
     tokio::select! {
         () = shutdown.cancelled() => {}
-        () = over.cancelled() => tracing::info!("stopping delivery: another leader has taken over"),
+        () = fenced.cancelled() => tracing::info!("stopping delivery: another leader has taken over"),
         () = workers.supervise() => {}
     }
     trimmer_stop.cancel();
@@ -94,7 +94,7 @@ pub(crate) async fn run<J: Journal>(
     workers.stop(&all).await;
     closing.cancel();
     let mut committer = committer;
-    if tokio::time::timeout(LAST_COMMIT_TIME, &mut committer).await.is_err() {
+    if tokio::time::timeout(FINAL_COMMIT_TIMEOUT, &mut committer).await.is_err() {
         // No events are lost: the next leader redelivers those that these cursors would have covered.
         tracing::warn!("timed out committing the final cursors");
         committer.abort();
@@ -116,7 +116,7 @@ struct Running {
     stop: CancellationToken,
     task: JoinHandle<Option<Cursor>>,
     /// The worker's result, once its task has been joined.
-    ended: Option<Result<Option<Cursor>, JoinError>>,
+    result: Option<Result<Option<Cursor>, JoinError>>,
 }
 
 struct Workers<J> {
@@ -128,17 +128,17 @@ impl<J: Journal> Workers<J> {
     /// Starts and stops workers to match the configured sinks; never returns.
     async fn supervise(&mut self) {
         let mut changes = self.environment.journal.changes();
-        let mut wanted = BTreeMap::new();
+        let mut desired = BTreeMap::new();
         let mut read = None;
         loop {
             let seen = changes.borrow_and_update().sinks;
             if read != Some(seen) {
-                match self.wanted().await {
-                    Ok(found) => (wanted, read) = (found, Some(seen)),
+                match self.desired().await {
+                    Ok(found) => (desired, read) = (found, Some(seen)),
                     Err(reason) => tracing::error!(%reason, "failed to read sinks"),
                 }
             }
-            self.reconcile(&wanted).await;
+            self.reconcile(&desired).await;
             tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
             let changed = changes.wait_for(|newest| newest.sinks != seen);
             // Reconcile again when the sinks change or the timeout elapses.
@@ -147,29 +147,29 @@ impl<J: Journal> Workers<J> {
     }
 
     /// Reads the enabled sinks on a blocking thread.
-    async fn wanted(&self) -> Result<BTreeMap<SinkKey, Sink>, BlockingReadError> {
+    async fn desired(&self) -> Result<BTreeMap<SinkKey, Sink>, BlockingReadError> {
         let sinks = read_blocking(&self.environment.journal, J::enabled_sinks).await?;
         let keyed =
             sinks.into_iter().map(|sink| ((sink.org_id.clone(), sink.sink_id.clone()), sink));
         Ok(keyed.collect())
     }
 
-    async fn reconcile(&mut self, wanted: &BTreeMap<SinkKey, Sink>) {
+    async fn reconcile(&mut self, desired: &BTreeMap<SinkKey, Sink>) {
         let to_stop: Vec<SinkKey> = self
             .running
             .iter()
             .filter(|(key, running)| {
                 let is_current =
-                    wanted.get(key).is_some_and(|sink| sink.revision == running.revision);
+                    desired.get(key).is_some_and(|sink| sink.revision == running.revision);
                 !is_current || running.task.is_finished()
             })
             .map(|(key, _)| key.clone())
             .collect();
-        let mut reached = self.stop(&to_stop).await;
-        for (key, sink) in wanted {
+        let mut cursors = self.stop(&to_stop).await;
+        for (key, sink) in desired {
             if !self.running.contains_key(key) {
-                let before = reached.remove(key);
-                self.start(key.clone(), sink.clone(), before);
+                let previous = cursors.remove(key);
+                self.start(key.clone(), sink.clone(), previous);
             }
         }
     }
@@ -181,16 +181,16 @@ impl<J: Journal> Workers<J> {
         let stopping = self.running.iter_mut().filter(|(key, _)| keys.contains(key));
         join_all(stopping.map(|(_, running)| async {
             running.stop.cancel();
-            if running.ended.is_none() {
-                running.ended = Some((&mut running.task).await);
+            if running.result.is_none() {
+                running.result = Some((&mut running.task).await);
             }
         }))
         .await;
-        let mut reached = BTreeMap::new();
+        let mut cursors = BTreeMap::new();
         for key in keys {
-            match self.running.remove(key).and_then(|running| running.ended) {
+            match self.running.remove(key).and_then(|running| running.result) {
                 Some(Ok(Some(cursor))) => {
-                    reached.insert(key.clone(), cursor);
+                    cursors.insert(key.clone(), cursor);
                 }
                 Some(Err(error)) => {
                     tracing::error!(sink = %key.1, %error, "sink worker failed");
@@ -198,15 +198,15 @@ impl<J: Journal> Workers<J> {
                 Some(Ok(None)) | None => {}
             }
         }
-        reached
+        cursors
     }
 
-    fn start(&mut self, key: SinkKey, sink: Sink, before: Option<Cursor>) {
+    fn start(&mut self, key: SinkKey, sink: Sink, previous: Option<Cursor>) {
         let stop = CancellationToken::new();
         let revision = sink.revision;
         let environment = Arc::clone(&self.environment);
-        let task = tokio::spawn(serve(environment, sink, before, stop.clone()));
-        self.running.insert(key, Running { revision, stop, task, ended: None });
+        let task = tokio::spawn(serve(environment, sink, previous, stop.clone()));
+        self.running.insert(key, Running { revision, stop, task, result: None });
     }
 }
 
@@ -214,45 +214,51 @@ impl<J: Journal> Workers<J> {
 async fn serve<J: Journal>(
     environment: Arc<Environment<J>>,
     sink: Sink,
-    before: Option<Cursor>,
+    previous: Option<Cursor>,
     stop: CancellationToken,
 ) -> Option<Cursor> {
     let journal = environment.journal.as_ref();
     // A read error is ignored here, because starting the sink below fails with it and reports it.
-    let trouble =
+    let failure =
         journal.cursor(&sink.org_id, &sink.sink_id).ok().and_then(|cursor| cursor.trouble);
-    let logbook = Arc::new(AttemptLog::new(sink.clone(), trouble));
+    let attempt_log = Arc::new(AttemptLog::new(sink.clone(), failure));
     let delivering = async {
-        let assignment =
-            stop.run_until_cancelled(begin(&environment, &sink, before.as_ref(), &logbook)).await?;
+        let context = stop
+            .run_until_cancelled(prepare_with_retries(
+                &environment,
+                &sink,
+                previous.as_ref(),
+                &attempt_log,
+            ))
+            .await?;
         tracing::info!(
-            org = %sink.org_id, sink = %sink.sink_id, after = assignment.cursor.acknowledged, "delivery started"
+            org = %sink.org_id, sink = %sink.sink_id, after = context.cursor.acknowledged, "delivery started"
         );
-        Some(Box::pin(worker::run(assignment, stop.clone())).await)
+        Some(Box::pin(worker::run(context, stop.clone())).await)
     };
     tokio::select! {
-        reached = Box::pin(delivering) => reached,
-        never = Box::pin(logbook.report(journal)) => never,
+        cursors = Box::pin(delivering) => cursors,
+        never = Box::pin(attempt_log.report(journal)) => never,
     }
 }
 
 /// Retries until the sink starts. Its events remain in the journal in the meantime.
-async fn begin<J: Journal>(
+async fn prepare_with_retries<J: Journal>(
     environment: &Environment<J>,
     sink: &Sink,
-    before: Option<&Cursor>,
-    logbook: &Arc<AttemptLog>,
+    previous: Option<&Cursor>,
+    attempt_log: &Arc<AttemptLog>,
 ) -> WorkerContext<J> {
     let mut failures = 0;
     loop {
-        let reason = match prepare(environment, sink, before, logbook).await {
-            Ok(assignment) => return assignment,
+        let reason = match prepare(environment, sink, previous, attempt_log).await {
+            Ok(context) => return context,
             Err(error) => format!("could not start the sink: {error}"),
         };
         failures += 1;
         let delay = environment.timing.start.delay(failures);
         tracing::error!(org = %sink.org_id, sink = %sink.sink_id, ?delay, "{reason}; retrying");
-        logbook.failing(&Failure::down(reason), delay);
+        attempt_log.record_failure(&Failure::down(reason), delay);
         tokio::time::sleep(delay).await;
     }
 }
@@ -260,17 +266,17 @@ async fn begin<J: Journal>(
 async fn prepare<J: Journal>(
     environment: &Environment<J>,
     sink: &Sink,
-    before: Option<&Cursor>,
-    logbook: &Arc<AttemptLog>,
+    previous: Option<&Cursor>,
+    attempt_log: &Arc<AttemptLog>,
 ) -> Result<WorkerContext<J>, StartError> {
     let journal = &environment.journal;
     let mut cursor = journal.cursor(&sink.org_id, &sink.sink_id)?;
     // The previous worker in this process may have progress that isn't committed yet.
-    if let Some(before) = before
-        && before.round == cursor.round
-        && before.acknowledged >= cursor.acknowledged
+    if let Some(previous) = previous
+        && previous.round == cursor.round
+        && previous.acknowledged >= cursor.acknowledged
     {
-        (cursor.acknowledged, cursor.ahead) = (before.acknowledged, before.ahead.clone());
+        (cursor.acknowledged, cursor.ahead) = (previous.acknowledged, previous.ahead.clone());
     }
     let destination = open(environment, sink, &cursor).await?;
     let contents =
@@ -281,12 +287,12 @@ async fn prepare<J: Journal>(
     Ok(WorkerContext {
         // Read after the cursor, so that this includes any event that the cursor doesn't cover and that has
         // been dead-lettered since.
-        letters: journal.letters(&sink.org_id, &sink.sink_id)?,
+        dead_letters: journal.dead_letters(&sink.org_id, &sink.sink_id)?,
         journal: Arc::clone(journal),
         commits: Arc::clone(&environment.commits),
         policy: environment.timing.retries,
         metrics: environment.metrics.sink(&sink.org_id, &sink.sink_id),
-        logbook: Arc::clone(logbook),
+        attempt_log: Arc::clone(attempt_log),
         sink: sink.clone(),
         destination,
         cursor,
@@ -301,9 +307,10 @@ async fn open<J: Journal>(
 ) -> Result<Arc<dyn Destination>, StartError> {
     let (journal, org) = (Arc::clone(&environment.journal), sink.org_id.clone());
     let credentials = journal.credentials(sink).await?;
-    let credentials = credentials.map(|opened| SinkCredentials::from_json(&opened)).transpose()?;
+    let credentials =
+        credentials.map(|plaintext| SinkCredentials::from_json(&plaintext)).transpose()?;
     let unwrap_value = sink.unwrap_value;
-    let opening = OpenContext {
+    let context = OpenContext {
         org: &sink.org_id,
         writer: format!("{}/{}", sink.sink_id, cursor.round.unwrap_or(0)),
         credentials: &credentials.unwrap_or_default(),
@@ -314,5 +321,5 @@ async fn open<J: Journal>(
             Ok(stored.map(|stored| super::unwrap::for_sink(unwrap_value, &stored).into_owned()))
         }),
     };
-    Ok(SinkType::read(&sink.sink_type)?.open(&opening)?)
+    Ok(SinkType::read(&sink.sink_type)?.open(&context)?)
 }

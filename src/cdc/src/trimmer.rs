@@ -25,47 +25,47 @@ const COMMANDS_PER_ROUND_MAX: usize = 64;
 /// A sink is suspended only if the journal has been nearly full for this long and the sink's oldest event is
 /// at least this old. A burst into a small journal therefore only throttles the mesh, and a sink that starts
 /// at the oldest row has time to connect.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SUSPEND_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Information about an organization's journal that is cached between rounds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TrimState {
     /// The sequence up to which trimming is complete. Any older events that remain share a row with newer
     /// ones.
-    reached: u64,
+    trimmed_through: u64,
     /// The oldest retained event, as the sequence before it and the time it was observed, in ms.
-    kept: Option<(u64, u64)>,
+    oldest_retained: Option<(u64, u64)>,
     /// Whether the journal was nearly full before the round.
     was_nearly_full: bool,
     /// The time since which the journal has remained nearly full despite trimming.
     full_since: Option<Instant>,
 }
 
-/// Trims every `interval` until canceled. Cancels `over` if the epoch has ended.
+/// Trims every `interval` until canceled. Cancels `fenced` if the epoch has ended.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     interval: Duration,
     stop: CancellationToken,
-    over: CancellationToken,
+    fenced: CancellationToken,
 ) {
-    let mut known = BTreeMap::new();
+    let mut states = BTreeMap::new();
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(interval) => {}
         }
-        let making_room = async {
-            round(&journal, &mut known).await?;
-            for (org, of_org) in &mut known {
-                suspend_holders(journal.as_ref(), org, of_org).await?;
+        let trimming = async {
+            round(&journal, &mut states).await?;
+            for (org, state) in &mut states {
+                suspend_lagging_sinks(journal.as_ref(), org, state).await?;
             }
             Ok(())
         };
-        match stop.run_until_cancelled(making_room).await {
+        match stop.run_until_cancelled(trimming).await {
             None => return,
             Some(Ok(())) => {}
-            Some(Err(WorkError::Over)) => {
-                over.cancel();
+            Some(Err(WorkError::Fenced)) => {
+                fenced.cancel();
                 return;
             }
             Some(Err(error)) => tracing::warn!(%error, "failed to trim the journal"),
@@ -74,54 +74,54 @@ pub(crate) async fn run<J: Journal>(
 }
 
 /// If a journal is still nearly full after trimming, suspends the sinks that need its oldest rows.
-async fn suspend_holders<J: Journal>(
+async fn suspend_lagging_sinks<J: Journal>(
     journal: &J,
     org: &OrgId,
-    known: &mut TrimState,
+    states: &mut TrimState,
 ) -> Result<(), WorkError> {
-    let is_full = known.was_nearly_full && journal.extent(org).map_err(read_failed)?.nearly_full;
-    known.full_since = is_full.then(|| known.full_since.unwrap_or_else(Instant::now));
-    if known.full_since.is_none_or(|since| since.elapsed() < PATIENCE)
-        || !journal.keeps_letters().map_err(read_failed)?
+    let is_full = states.was_nearly_full && journal.extent(org).map_err(read_failed)?.nearly_full;
+    states.full_since = is_full.then(|| states.full_since.unwrap_or_else(Instant::now));
+    if states.full_since.is_none_or(|since| since.elapsed() < SUSPEND_GRACE_PERIOD)
+        || !journal.supports_dead_letters().map_err(read_failed)?
     {
         return Ok(());
     }
-    let overdue = unix_ms().saturating_sub(milliseconds(PATIENCE));
-    let holders = journal.holders(org).map_err(read_failed)?;
-    let Some(slowest) = holders.iter().map(|(_, after)| *after).min() else { return Ok(()) };
+    let overdue = unix_ms().saturating_sub(milliseconds(SUSPEND_GRACE_PERIOD));
+    let sink_positions = journal.sink_positions(org).map_err(read_failed)?;
+    let Some(slowest) = sink_positions.iter().map(|(_, after)| *after).min() else { return Ok(()) };
     let waiting = journal.events(org, slowest).map_err(read_failed)?;
     if waiting.first().is_some_and(|oldest| oldest.event.observed_at <= overdue) {
-        for (sink, _) in holders.iter().filter(|(_, after)| *after == slowest) {
+        for (sink, _) in sink_positions.iter().filter(|(_, after)| *after == slowest) {
             halt_sink(journal, sink, HaltCause::Behind).await?;
         }
     }
     Ok(())
 }
 
-/// Trims each organization's journal once. `known` caches results to avoid repeating commands and reads.
+/// Trims each organization's journal once. `states` caches results to avoid repeating commands and reads.
 pub(crate) async fn round<J: Journal>(
     journal: &Arc<J>,
-    known: &mut BTreeMap<OrgId, TrimState>,
+    states: &mut BTreeMap<OrgId, TrimState>,
 ) -> Result<(), WorkError> {
-    for TrimPlan { org, through, for_room } in plan_off_runtime(journal, unix_ms(), known).await? {
+    for TrimPlan { org, through, is_early } in plan_blocking(journal, unix_ms(), states).await? {
         let mut before = None;
         for _ in 0..COMMANDS_PER_ROUND_MAX {
             match journal.trim(org.clone(), through).await {
                 Ok(()) => {}
-                Err(WorkError::Refused(refusal)) => {
-                    tracing::debug!(%org, through, reason = refusal.detail, "the journal is still in use");
+                Err(WorkError::Rejected(rejection)) => {
+                    tracing::debug!(%org, through, reason = rejection.detail, "the journal is still in use");
                     break;
                 }
                 Err(error) => return Err(error),
             }
             let extent = journal.extent(&org).map_err(read_failed)?;
             let trimmed = extent.trimmed;
-            if for_room && !extent.nearly_full {
+            if is_early && !extent.nearly_full {
                 break;
             }
             // One command deletes a limited number of rows, so repeat while there is progress.
             if trimmed >= through || before == Some(trimmed) {
-                known.entry(org).or_default().reached = through;
+                states.entry(org).or_default().trimmed_through = through;
                 break;
             }
             before = Some(trimmed);
@@ -132,18 +132,18 @@ pub(crate) async fn round<J: Journal>(
 
 /// Computes how far each journal may be trimmed. Runs on a blocking thread, because it reads the
 /// store.
-async fn plan_off_runtime<J: Journal>(
+async fn plan_blocking<J: Journal>(
     journal: &Arc<J>,
     now_ms: u64,
-    known: &mut BTreeMap<OrgId, TrimState>,
+    states: &mut BTreeMap<OrgId, TrimState>,
 ) -> Result<Vec<TrimPlan>, WorkError> {
     let journal = Arc::clone(journal);
-    let before = std::mem::take(known);
+    let before = std::mem::take(states);
     let planning =
         tokio::task::spawn_blocking(move || plan(journal.as_ref(), now_ms, &before)).await;
-    let planned = planning.map_err(|error| WorkError::Later(error.to_string()))?;
-    let (planned, now_known) = planned.map_err(read_failed)?;
-    *known = now_known;
+    let planned = planning.map_err(|error| WorkError::Retryable(error.to_string()))?;
+    let (planned, new_states) = planned.map_err(read_failed)?;
+    *states = new_states;
     Ok(planned)
 }
 
@@ -152,7 +152,7 @@ struct TrimPlan {
     org: OrgId,
     through: u64,
     /// Whether rows are trimmed before their retention period ends. If so, trimming stops once there is room.
-    for_room: bool,
+    is_early: bool,
 }
 
 /// Plans a round. Also returns the updated cache entries for all non-empty journals.
@@ -162,42 +162,48 @@ fn plan<J: Journal>(
     before: &BTreeMap<OrgId, TrimState>,
 ) -> Result<(Vec<TrimPlan>, BTreeMap<OrgId, TrimState>), ReadError> {
     let mut planned = Vec::new();
-    let mut known = BTreeMap::new();
+    let mut states = BTreeMap::new();
     let retention_ms = journal.retention_ms()?;
     for extent in journal.extents()? {
         let limit = journal
-            .holders(&extent.org_id)?
+            .sink_positions(&extent.org_id)?
             .iter()
             .map(|(_, after)| *after)
             .fold(extent.last, u64::min);
-        let mut of_this = before.get(&extent.org_id).copied().unwrap_or_default();
+        let mut state = before.get(&extent.org_id).copied().unwrap_or_default();
         let expired_before = now_ms.saturating_sub(retention_ms);
         let through = match retention_ms {
             0 => limit,
-            _ => expired_through(journal, &extent, limit, expired_before, &mut of_this.kept)?,
+            _ => expired_through(
+                journal,
+                &extent,
+                limit,
+                expired_before,
+                &mut state.oldest_retained,
+            )?,
         };
-        let for_room = extent.nearly_full && limit > through;
-        let through = if for_room { limit } else { through };
-        of_this.was_nearly_full = extent.nearly_full;
-        if through > extent.trimmed && through > of_this.reached {
-            planned.push(TrimPlan { org: extent.org_id.clone(), through, for_room });
+        let is_early = extent.nearly_full && limit > through;
+        let through = if is_early { limit } else { through };
+        state.was_nearly_full = extent.nearly_full;
+        if through > extent.trimmed && through > state.trimmed_through {
+            planned.push(TrimPlan { org: extent.org_id.clone(), through, is_early });
         }
-        known.insert(extent.org_id, of_this);
+        states.insert(extent.org_id, state);
     }
-    Ok((planned, known))
+    Ok((planned, states))
 }
 
 /// Returns the highest sequence, at most `limit`, up to which all events were observed before
-/// `expired_before`. Skips the read if the oldest event, as cached in `kept`, hasn't expired.
+/// `expired_before`. Skips the read if the oldest event, as cached in `oldest_retained`, hasn't expired.
 fn expired_through<J: Journal>(
     journal: &J,
     extent: &JournalExtent,
     limit: u64,
     expired_before: u64,
-    kept: &mut Option<(u64, u64)>,
+    oldest_retained: &mut Option<(u64, u64)>,
 ) -> Result<u64, ReadError> {
     let mut through = extent.trimmed;
-    if let Some((after, observed_at)) = *kept
+    if let Some((after, observed_at)) = *oldest_retained
         && after >= through
         && observed_at >= expired_before
     {
@@ -209,21 +215,21 @@ fn expired_through<J: Journal>(
         if events.is_empty() {
             break;
         }
-        for journalled in events {
-            let observed_at = journalled.event.observed_at;
+        for stored in events {
+            let observed_at = stored.event.observed_at;
             if observed_at >= expired_before {
-                *kept = Some((through, observed_at));
+                *oldest_retained = Some((through, observed_at));
                 return Ok(through);
             }
-            if journalled.sequence > limit {
+            if stored.sequence > limit {
                 return Ok(through);
             }
-            through = journalled.sequence;
+            through = stored.sequence;
         }
     }
     Ok(through)
 }
 
 fn read_failed(error: ReadError) -> WorkError {
-    WorkError::Later(error.to_string())
+    WorkError::Retryable(error.to_string())
 }

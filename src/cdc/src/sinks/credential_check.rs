@@ -14,15 +14,20 @@ const PEM_BYTES_MAX: usize = 64 << 10;
 /// Validates the credentials for a sink type, and trims the whitespace that editors and shells leave around
 /// secrets.
 pub fn checked_credentials(
-    mut given: SinkCredentials,
+    mut credentials: SinkCredentials,
     kind: &dyn Kind,
 ) -> Result<SinkCredentials, Invalid> {
-    let texts = [&mut given.bearer_token, &mut given.user, &mut given.password, &mut given.token];
-    let texts = texts.into_iter().flatten().chain(given.headers.values_mut());
-    for text in texts.chain(&mut given.signing_secrets) {
+    let texts = [
+        &mut credentials.bearer_token,
+        &mut credentials.user,
+        &mut credentials.password,
+        &mut credentials.token,
+    ];
+    let texts = texts.into_iter().flatten().chain(credentials.headers.values_mut());
+    for text in texts.chain(&mut credentials.signing_secrets) {
         *text = SecretText::new(trim(text.expose()));
     }
-    for (field, text) in given.fields() {
+    for (field, text) in credentials.fields() {
         let bytes_max = match TLS_FIELDS.contains(&field) {
             true if kind.takes_certificates() => PEM_BYTES_MAX,
             true => {
@@ -35,7 +40,7 @@ pub fn checked_credentials(
             return Err(Invalid::of(field, &format!("must be 1 to {bytes_max} bytes long")));
         }
     }
-    Tls::read(&given)?;
-    kind.check_credentials(&mut given)?;
-    Ok(given)
+    Tls::read(&credentials)?;
+    kind.check_credentials(&mut credentials)?;
+    Ok(credentials)
 }

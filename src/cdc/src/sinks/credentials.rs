@@ -131,14 +131,14 @@ impl SinkCredentials {
     }
 
     /// Masks the sink's secrets in a server's response, because some servers echo rejected credentials.
-    pub fn hidden_in(&self, answer: &str) -> String {
+    pub fn hidden_in(&self, response: &str) -> String {
         let secrets = self.fields().filter(|(field, text)| *field != "user" && !text.is_empty());
         let mut secrets: Vec<&str> = secrets.map(|(_, text)| text).collect();
         // Mask longer secrets first. Masking a short secret inside a longer one would expose the rest.
         secrets.sort_by_key(|text| std::cmp::Reverse(text.len()));
         secrets
             .into_iter()
-            .fold(answer.to_owned(), |answer, secret| answer.replace(secret, "[hidden]"))
+            .fold(response.to_owned(), |response, secret| response.replace(secret, "[hidden]"))
     }
 
     /// Returns the user and password. Fails if only one of them is set.

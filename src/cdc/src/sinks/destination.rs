@@ -15,7 +15,7 @@ use thiserror::Error;
 /// Timeout for connecting to a server, including DNS resolution and the TLS handshake.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a server's response, after which the attempt fails.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The [`Delivery::kind`] of the event that an operator sends to test a sink.
 pub const TEST_KIND: &str = "test";
 /// The [`Delivery::kind`] of a forwarded audit entry, whose `document` names its chain.
@@ -65,13 +65,13 @@ pub struct Receipt {
     /// The HTTP status, for HTTP destinations.
     pub(crate) status: Option<u16>,
     /// A human-readable description of where the last event was stored.
-    pub(crate) answer: String,
+    pub(crate) detail: String,
 }
 
 impl Receipt {
     /// Builds a receipt for a non-HTTP destination.
-    pub fn new(duplicates: u64, answer: String) -> Self {
-        Self { duplicates, status: None, answer }
+    pub fn new(duplicates: u64, detail: String) -> Self {
+        Self { duplicates, status: None, detail }
     }
 }
 
@@ -127,9 +127,9 @@ impl Failure {
         Self::new(FailureClass::Down, reason)
     }
 
-    /// Builds the failure for a server that didn't respond within [`ANSWER_TIMEOUT`].
-    pub(crate) fn silence() -> Self {
-        Self::down(format!("the server did not respond within {} s", ANSWER_TIMEOUT.as_secs()))
+    /// Builds the failure for a server that didn't respond within [`RESPONSE_TIMEOUT`].
+    pub(crate) fn timeout() -> Self {
+        Self::down(format!("the server did not respond within {} s", RESPONSE_TIMEOUT.as_secs()))
     }
 }
 

@@ -49,7 +49,7 @@ pub trait Kind {
 /// Builds the destination for one sink type. Implemented by its settings, in builds with the type's feature.
 pub trait Open {
     /// Builds the destination without connecting.
-    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid>;
+    fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid>;
 }
 
 /// The context for building a destination, besides the sink's settings.
@@ -129,10 +129,10 @@ impl Invalid {
 /// Rejects an optional number that is out of range.
 pub(super) fn check_range(
     field: &'static str,
-    given: Option<u64>,
+    value: Option<u64>,
     range: RangeInclusive<u64>,
 ) -> Result<(), Invalid> {
-    match given.filter(|number| !range.contains(number)) {
+    match value.filter(|number| !range.contains(number)) {
         Some(number) => Err(Invalid::of(
             field,
             &format!("must be between {} and {}, got {number}", range.start(), range.end()),

@@ -120,10 +120,10 @@ impl SinkType {
     ///
     /// # Errors
     /// The settings or credentials are invalid, or this build lacks the sink type's feature.
-    pub fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    pub fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         // Some client libraries use the process-wide crypto provider. It may already be installed.
         rustls::crypto::ring::default_provider().install_default().ok();
-        self.client().map_err(missing_feature)?.open(opening)
+        self.client().map_err(missing_feature)?.open(context)
     }
 
     /// Whether these settings send credentials only to servers that received them under the `old` settings.

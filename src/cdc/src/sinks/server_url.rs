@@ -11,17 +11,17 @@ use super::credentials::{SecretText, SinkCredentials};
 /// Parses an absolute URL that has one of these schemes, a host, and no password.
 pub(super) fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
     check_length(text)?;
-    let url = Url::parse(text).map_err(|error| refuse(&format!("must be absolute: {error}")))?;
+    let url = Url::parse(text).map_err(|error| invalid(&format!("must be absolute: {error}")))?;
     if !schemes.contains(&url.scheme()) {
-        return Err(refuse(&format!("must begin with {}://", schemes.join(":// or "))));
+        return Err(invalid(&format!("must begin with {}://", schemes.join(":// or "))));
     }
     // A percent-encoded host would be the path of a socket on the gateway's own machine.
     if url.host_str().is_none_or(|host| host.is_empty() || host.contains(['%', ','])) {
-        return Err(refuse("must specify exactly one host"));
+        return Err(invalid("must specify exactly one host"));
     }
     match (url.password(), url.fragment()) {
-        (Some(_), _) => Err(holds_credentials()),
-        (_, Some(_)) => Err(refuse("must not have a fragment")),
+        (Some(_), _) => Err(credentials_in_url()),
+        (_, Some(_)) => Err(invalid("must not have a fragment")),
         (None, None) => Ok(url),
     }
 }
@@ -29,14 +29,14 @@ pub(super) fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Inval
 /// Like [`parse_with_user`], but also rejects a username, because some servers treat it as a token.
 pub(super) fn parse(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
     let url = parse_with_user(text, schemes)?;
-    if url.username().is_empty() { Ok(url) } else { Err(holds_credentials()) }
+    if url.username().is_empty() { Ok(url) } else { Err(credentials_in_url()) }
 }
 
 /// Rejects a URL or list of URLs that is too long to store.
 pub(super) fn check_length(text: &str) -> Result<(), Invalid> {
     match text.len() <= SINK_TEXT_BYTES_MAX {
         true => Ok(()),
-        false => Err(refuse(&format!("must be at most {SINK_TEXT_BYTES_MAX} bytes"))),
+        false => Err(invalid(&format!("must be at most {SINK_TEXT_BYTES_MAX} bytes"))),
     }
 }
 
@@ -54,8 +54,8 @@ pub(super) fn without_password(text: &str, credentials: &mut Option<SinkCredenti
 
 /// Returns the user from the credentials, falling back to the one in the URL.
 pub(super) fn user(url: &Url, credentials: &SinkCredentials) -> Option<String> {
-    let given = credentials.user.as_ref().map(|user| user.expose().to_owned());
-    given.or_else(|| Some(decoded(url.username())).filter(|user| !user.is_empty()))
+    let explicit = credentials.user.as_ref().map(|user| user.expose().to_owned());
+    explicit.or_else(|| Some(decoded(url.username())).filter(|user| !user.is_empty()))
 }
 
 /// Percent-decodes a part of a URL.
@@ -77,11 +77,11 @@ pub(super) fn origin(text: &str) -> String {
 }
 
 /// Builds an error for the `url` field.
-pub(super) fn refuse(predicate: &str) -> Invalid {
+pub(super) fn invalid(predicate: &str) -> Invalid {
     Invalid::new("url", format!("the URL {predicate}"))
 }
 
 /// Builds the error for credentials in a URL, which is stored and displayed in plaintext.
-fn holds_credentials() -> Invalid {
-    refuse("must not contain credentials; use the credentials field")
+fn credentials_in_url() -> Invalid {
+    invalid("must not contain credentials; use the credentials field")
 }

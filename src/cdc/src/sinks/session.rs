@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use tokio::sync::Mutex;
 
-use super::destination::ANSWER_TIMEOUT;
+use super::destination::RESPONSE_TIMEOUT;
 use super::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
 
 /// A server that accepts batches over one connection.
@@ -54,10 +54,10 @@ impl<S: Server> Destination for Session<S> {
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(async move {
             // A failed or canceled attempt drops the connection, so that none of its data is sent later.
-            let kept = self.connection.lock().await.take();
-            let mut connection = match kept {
+            let cached = self.connection.lock().await.take();
+            let mut connection = match cached {
                 Some(connection) => connection,
-                None => in_time(Box::pin(self.server.connect())).await?,
+                None => with_timeout(Box::pin(self.server.connect())).await?,
             };
             let receipt = self.server.write(&mut connection, batch).await?;
             *self.connection.lock().await = Some(connection);
@@ -66,9 +66,9 @@ impl<S: Server> Destination for Session<S> {
     }
 }
 
-/// Waits up to [`ANSWER_TIMEOUT`] for a server's response.
-pub(super) async fn in_time<T>(
-    answer: impl Future<Output = Result<T, Failure>>,
+/// Waits up to [`RESPONSE_TIMEOUT`] for a server's response.
+pub(super) async fn with_timeout<T>(
+    response: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    tokio::time::timeout(ANSWER_TIMEOUT, answer).await.map_err(|_| Failure::silence())?
+    tokio::time::timeout(RESPONSE_TIMEOUT, response).await.map_err(|_| Failure::timeout())?
 }

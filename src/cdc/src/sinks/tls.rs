@@ -19,19 +19,19 @@ const PEM_LINE_BYTES: usize = 48;
 
 /// The certificates in a sink's credentials.
 pub(super) struct Tls {
-    authorities: Option<Vec<CertificateDer<'static>>>,
+    ca_bundle: Option<Vec<CertificateDer<'static>>>,
     identity: Option<(Arc<CertifiedKey>, PrivateKeyDer<'static>)>,
 }
 
 impl Tls {
     /// Parses the certificates, tolerating formatting changes made by editors.
     pub(super) fn read(credentials: &SinkCredentials) -> Result<Self, Invalid> {
-        let authorities = credentials.ca.as_ref().map(|ca| certificates("ca", ca)).transpose()?;
+        let ca_bundle = credentials.ca.as_ref().map(|ca| certificates("ca", ca)).transpose()?;
         let identity = match (&credentials.client_certificate, &credentials.client_key) {
             (None, None) => None,
             (Some(chain), Some(key)) => {
                 let key = pem::private_key(key.expose().as_bytes())
-                    .map_err(|why| unusable("client_key", &why))?;
+                    .map_err(|why| invalid_pem("client_key", &why))?;
                 let chain = pem::key_owner_first(certificates("client_certificate", chain)?, &key);
                 let provider = rustls::crypto::ring::default_provider();
                 let certified =
@@ -50,17 +50,17 @@ impl Tls {
                 ));
             }
         };
-        Ok(Self { authorities, identity })
+        Ok(Self { ca_bundle, identity })
     }
 
     /// Whether the credentials include any certificate.
-    pub(super) fn is_given(&self) -> bool {
-        self.authorities.is_some() || self.identity.is_some()
+    pub(super) fn is_configured(&self) -> bool {
+        self.ca_bundle.is_some() || self.identity.is_some()
     }
 
     /// Returns a rustls configuration that offers no application protocol (ALPN).
     pub(super) fn rustls(&self) -> ClientConfig {
-        let mut settings = trust::settings(self.authorities.clone());
+        let mut settings = trust::settings(self.ca_bundle.clone());
         settings.alpn_protocols.clear();
         if let Some((certified, _)) = &self.identity {
             settings.client_auth_cert_resolver =
@@ -70,8 +70,8 @@ impl Tls {
     }
 
     /// Returns the CA bundle as strict PEM.
-    pub(super) fn authorities_pem(&self) -> Option<String> {
-        self.authorities.as_deref().map(chain_pem)
+    pub(super) fn ca_bundle_pem(&self) -> Option<String> {
+        self.ca_bundle.as_deref().map(chain_pem)
     }
 
     /// Returns the client's chain and key as strict PEM.
@@ -90,10 +90,10 @@ fn certificates(
     field: &'static str,
     text: &SecretText,
 ) -> Result<Vec<CertificateDer<'static>>, Invalid> {
-    pem::certificates(text.expose().as_bytes()).map_err(|why| unusable(field, &why))
+    pem::certificates(text.expose().as_bytes()).map_err(|why| invalid_pem(field, &why))
 }
 
-fn unusable(field: &'static str, why: &str) -> Invalid {
+fn invalid_pem(field: &'static str, why: &str) -> Invalid {
     Invalid::of(field, &format!("must be the contents of a PEM file: {why}"))
 }
 

@@ -50,8 +50,8 @@ const DOCUMENTS: u64 = 12;
 /// Checks every guarantee of the contract, each on a fresh target.
 pub(crate) async fn check_contract<T: Target>(name: &str, mut fresh: impl AsyncFnMut() -> T) {
     everything_arrives_in_order_despite_failures_and_crashes(name, &fresh().await).await;
-    acknowledged_ranges_are_not_repeated(&fresh().await).await;
-    refused_documents_wait_and_arrive_when_they_are_redriven(&fresh().await).await;
+    acknowledged_ranges_are_not_redelivered(&fresh().await).await;
+    rejected_documents_are_dead_lettered_and_arrive_after_a_redrive(&fresh().await).await;
 }
 
 fn random_documents(random: &mut Rng, count: u64) -> Vec<String> {
@@ -97,7 +97,7 @@ async fn everything_arrives_in_order_despite_failures_and_crashes<T: Target>(
             inner: target.destination(shared.epoch()),
             journal: Arc::clone(&shared),
             random: Mutex::new(random.fork()),
-            per_cent: 10,
+            failure_percent: 10,
         });
         let run = Run::start(&shared, &sink, destination);
         if leader < 3 {
@@ -118,7 +118,7 @@ async fn everything_arrives_in_order_despite_failures_and_crashes<T: Target>(
             .await;
             run.stop().await;
         }
-        shared.assert_promises_held();
+        shared.assert_no_violations();
         let mut owned = Err(shared);
         // The feed's last read may still hold the journal.
         for _ in 0..1000 {
@@ -143,7 +143,7 @@ async fn everything_arrives_in_order_despite_failures_and_crashes<T: Target>(
     assert_eq!(sequences, (1..=last).collect::<Vec<_>>(), "each event arrives");
 }
 
-async fn acknowledged_ranges_are_not_repeated<T: Target>(target: &T) {
+async fn acknowledged_ranges_are_not_redelivered<T: Target>(target: &T) {
     let journal = MemoryJournal::new();
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
     let documents: Vec<String> = (0..30).map(|n| format!("units:{}", n % 5)).collect();
@@ -166,34 +166,38 @@ async fn acknowledged_ranges_are_not_repeated<T: Target>(target: &T) {
     assert_eq!(sequences, expected);
 }
 
-async fn refused_documents_wait_and_arrive_when_they_are_redriven<T: Target>(target: &T) {
+async fn rejected_documents_are_dead_lettered_and_arrive_after_a_redrive<T: Target>(target: &T) {
     let journal = MemoryJournal::new();
-    journal.state.lock().unwrap().keeps_letters = true;
+    journal.state.lock().unwrap().supports_dead_letters = true;
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
     let documents: Vec<String> = (0..60).map(|n| format!("units:{}", n % 5)).collect();
     journal.append(&documents);
     let journal = Arc::new(journal);
-    let refuses = Arc::new(AtomicBool::new(true));
+    let is_rejecting = Arc::new(AtomicBool::new(true));
     let run = Run::start(
         &journal,
         &sink,
         Arc::new(Rejecting {
             inner: target.destination(journal.epoch()),
             document: "units:3".into(),
-            refuses: Arc::clone(&refuses),
+            is_rejecting: Arc::clone(&is_rejecting),
         }),
     );
-    let settled = async |letters: usize| {
+    let settled = async |expected: usize| {
         eventually("everything is delivered or dead-lettered", async || {
             let cursor = journal.committed().acknowledged;
-            let found = journal.state.lock().unwrap().letters.len();
-            if (cursor, found) == (60, letters) { Ok(()) } else { Err(format!("{cursor} {found}")) }
+            let found = journal.state.lock().unwrap().dead_letters.len();
+            if (cursor, found) == (60, expected) {
+                Ok(())
+            } else {
+                Err(format!("{cursor} {found}"))
+            }
         })
         .await;
     };
     settled(12).await;
     assert_eq!(first_arrivals(&target.received().await).len(), 48);
-    refuses.store(false, Ordering::SeqCst);
+    is_rejecting.store(false, Ordering::SeqCst);
     journal.redrive(&[]);
     settled(0).await;
     run.stop().await;

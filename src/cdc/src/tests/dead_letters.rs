@@ -16,17 +16,17 @@ use crate::dead_letters::DeadLetters;
 use crate::feed::delivery;
 use crate::journal::Journal;
 use crate::sinks::{Failure, FailureClass};
-use crate::worker::failures::TRIES_MAX;
+use crate::worker::failures::DEFAULT_ATTEMPTS_MAX;
 
 fn journal() -> (Arc<MemoryJournal>, Sink) {
     let journal = MemoryJournal::new();
-    journal.state.lock().unwrap().keeps_letters = true;
+    journal.state.lock().unwrap().supports_dead_letters = true;
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
     (Arc::new(journal), sink)
 }
 
 /// Returns a destination that fails the document `bad` while the returned flag is set.
-fn fails_with_bad(class: FailureClass) -> (Arc<Scripted>, Arc<AtomicBool>) {
+fn failing_while_set(class: FailureClass) -> (Arc<Scripted>, Arc<AtomicBool>) {
     let switch = Arc::new(AtomicBool::new(true));
     let fails = Arc::clone(&switch);
     let scripted = Scripted::new(move |delivery, _| {
@@ -40,15 +40,15 @@ fn documents(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-/// Waits until the cursor reaches the end and the dead letters match `letters`.
-async fn settles(journal: &MemoryJournal, letters: &[(u64, LetterState)]) {
+/// Waits until the cursor reaches the end and the dead letters match `expected`.
+async fn wait_for_dead_letters(journal: &MemoryJournal, expected: &[(u64, LetterState)]) {
     eventually("the dead letters match", async || {
         let cursor = journal.committed();
         let state = journal.state.lock().unwrap();
         let found: Vec<_> =
-            state.letters.values().map(|(one, _)| (one.sequence, one.state)).collect();
+            state.dead_letters.values().map(|(one, _)| (one.sequence, one.state)).collect();
         let is_at_end = cursor.acknowledged == state.last;
-        if is_at_end && found == letters { Ok(()) } else { Err(format!("{cursor:?} {found:?}")) }
+        if is_at_end && found == expected { Ok(()) } else { Err(format!("{cursor:?} {found:?}")) }
     })
     .await;
 }
@@ -57,31 +57,31 @@ async fn settles(journal: &MemoryJournal, letters: &[(u64, LetterState)]) {
 async fn later_events_are_blocked_by_a_rejected_one_and_follow_it_in_order() {
     use LetterState::{Due, Refused};
     let (journal, sink) = journal();
-    let (scripted, switch) = fails_with_bad(FailureClass::Rejected);
+    let (scripted, switch) = failing_while_set(FailureClass::Rejected);
     journal.append(&documents(&["a", "bad", "b", "bad", "a"]));
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
-    settles(&journal, &[(2, Refused), (4, Due)]).await;
+    wait_for_dead_letters(&journal, &[(2, Refused), (4, Due)]).await;
     journal.append(&documents(&["bad", "b"]));
-    settles(&journal, &[(2, Refused), (4, Due), (6, Due)]).await;
+    wait_for_dead_letters(&journal, &[(2, Refused), (4, Due), (6, Due)]).await;
     // The first dead letter is rejected again, so the later ones aren't attempted.
     journal.redrive(&[]);
     eventually("the first dead letter is retried", async || {
-        let attempts = journal.state.lock().unwrap().letters[&2].0.attempts;
+        let attempts = journal.state.lock().unwrap().dead_letters[&2].0.attempts;
         if attempts == 2 { Ok(()) } else { Err(format!("{attempts}")) }
     })
     .await;
     run.crash().await;
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
     journal.append(&documents(&["bad"]));
-    settles(&journal, &[(2, Refused), (4, Due), (6, Due), (8, Due)]).await;
+    wait_for_dead_letters(&journal, &[(2, Refused), (4, Due), (6, Due), (8, Due)]).await;
     // Discarding the first dead letter unblocks the later ones, which the destination accepts.
     switch.store(false, Ordering::SeqCst);
     journal.discard(2);
-    settles(&journal, &[]).await;
+    wait_for_dead_letters(&journal, &[]).await;
     journal.append(&documents(&["bad"]));
-    settles(&journal, &[]).await;
+    wait_for_dead_letters(&journal, &[]).await;
     run.stop().await;
-    journal.assert_promises_held();
+    journal.assert_no_violations();
     let delivered = scripted.delivered.lock().unwrap();
     let of_bad: Vec<u64> =
         delivered.iter().copied().filter(|n| [2, 4, 6, 8, 9].contains(n)).collect();
@@ -95,14 +95,14 @@ async fn with_relaxed_order_only_the_rejected_event_is_dead_lettered() {
     sink.order = Some(DeliveryOrder::Relaxed);
     let scripted = Arc::new(Scripted::new(|delivery, before| {
         let fails = delivery.sequence == 2 && before == 0;
-        let refusal = Failure::new(FailureClass::Rejected, "no");
-        async move { if fails { Err(refusal) } else { Ok(()) } }.boxed()
+        let rejection = Failure::new(FailureClass::Rejected, "no");
+        async move { if fails { Err(rejection) } else { Ok(()) } }.boxed()
     }));
     journal.append(&documents(&["a", "a", "a"]));
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
-    settles(&journal, &[(2, LetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(2, LetterState::Refused)]).await;
     journal.redrive(&[2]);
-    settles(&journal, &[]).await;
+    wait_for_dead_letters(&journal, &[]).await;
     run.stop().await;
     assert_eq!(*scripted.delivered.lock().unwrap(), [1, 3, 2]);
 }
@@ -110,18 +110,18 @@ async fn with_relaxed_order_only_the_rejected_event_is_dead_lettered() {
 #[tokio::test]
 async fn event_that_keeps_failing_while_others_succeed_is_dead_lettered() {
     let (journal, sink) = journal();
-    let (scripted, _switch) = fails_with_bad(FailureClass::Transient);
+    let (scripted, _switch) = failing_while_set(FailureClass::Transient);
     journal.append(&documents(&["bad"]));
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
     // As long as no event succeeds, the destination may be at fault.
     eventually("retries continue past the limit", async || {
         let tries = scripted.attempts.lock().unwrap().len();
-        if tries > 2 * TRIES_MAX as usize { Ok(()) } else { Err(format!("{tries}")) }
+        if tries > 2 * DEFAULT_ATTEMPTS_MAX as usize { Ok(()) } else { Err(format!("{tries}")) }
     })
     .await;
-    assert!(journal.state.lock().unwrap().letters.is_empty());
+    assert!(journal.state.lock().unwrap().dead_letters.is_empty());
     journal.append(&documents(&["a"]));
-    settles(&journal, &[(1, LetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(1, LetterState::Refused)]).await;
     run.stop().await;
 }
 
@@ -131,46 +131,46 @@ fn redrive_results_are_reported_before_new_dead_letters() {
     journal.append(&documents(&["a", "b"]));
     let events = journal.events(&super::memory::org(), 0).unwrap();
     let [old, new] = [0, 1].map(|at| delivery(&super::memory::org(), &events[at], false));
-    let mut letters = DeadLetters::default();
-    letters.set_aside(&new, 1, None);
-    letters.delivered(old.sequence);
+    let mut queue = DeadLetters::default();
+    queue.dead_letter(&new, 1, None);
+    queue.record_delivered(old.sequence);
     // The cluster may have room for the new dead letter only after deleting the delivered one.
-    let first = letters.take_news().unwrap();
+    let first = queue.take_report().unwrap();
     assert_eq!((first.delivered, first.set_aside.len()), (vec![1], 0));
-    assert_eq!(letters.take_news().unwrap().set_aside[0].sequence, 2);
-    assert_eq!(letters.take_news(), None);
+    assert_eq!(queue.take_report().unwrap().set_aside[0].sequence, 2);
+    assert_eq!(queue.take_report(), None);
 }
 
 #[tokio::test]
 async fn dead_letters_survive_failed_reports_to_the_cluster() {
     let (journal, sink) = journal();
-    let (scripted, _switch) = fails_with_bad(FailureClass::Rejected);
+    let (scripted, _switch) = failing_while_set(FailureClass::Rejected);
     journal.state.lock().unwrap().commit_failures = 2;
     journal.append(&documents(&["bad", "a", "bad"]));
     let run = Run::start(&journal, &sink, scripted as _);
-    settles(&journal, &[(1, LetterState::Refused), (3, LetterState::Due)]).await;
+    wait_for_dead_letters(&journal, &[(1, LetterState::Refused), (3, LetterState::Due)]).await;
     run.stop().await;
 }
 
 #[tokio::test]
 async fn event_is_dead_lettered_after_the_configured_number_of_attempts() {
     let (journal, sink) = journal();
-    let (scripted, _switch) = fails_with_bad(FailureClass::Transient);
+    let (scripted, _switch) = failing_while_set(FailureClass::Transient);
     journal.append(&documents(&["bad"]));
     let run =
         Run::start(&journal, &Sink { attempts_max: Some(3), ..sink }, Arc::clone(&scripted) as _);
-    settles(&journal, &[(1, LetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(1, LetterState::Refused)]).await;
     run.stop().await;
     assert_eq!(scripted.attempts.lock().unwrap().len(), 3);
 }
 
-async fn is_halted(journal: &MemoryJournal, cause: HaltCause) {
+async fn wait_for_halt(journal: &MemoryJournal, cause: HaltCause) {
     eventually("the sink is halted", async || {
-        let news = &journal.state.lock().unwrap().news;
-        if news.contains(&SinkNews::Halted(cause)) {
+        let reports = &journal.state.lock().unwrap().reports;
+        if reports.contains(&SinkNews::Halted(cause)) {
             Ok(())
         } else {
-            Err(format!("{:?}", news.last()))
+            Err(format!("{:?}", reports.last()))
         }
     })
     .await;
@@ -180,8 +180,8 @@ async fn is_halted(journal: &MemoryJournal, cause: HaltCause) {
 async fn full_dead_letter_queue_suspends_the_sink_without_skipping_events() {
     let (journal, sink) = journal();
     journal.append(&vec!["bad".to_owned(); LETTERS_MAX as usize + 5]);
-    let run = Run::start(&journal, &sink, fails_with_bad(FailureClass::Rejected).0);
-    is_halted(&journal, HaltCause::LettersFull).await;
+    let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Rejected).0);
+    wait_for_halt(&journal, HaltCause::LettersFull).await;
     assert_eq!(run.stop().await.acknowledged, LETTERS_MAX);
 }
 
@@ -189,14 +189,14 @@ async fn full_dead_letter_queue_suspends_the_sink_without_skipping_events() {
 async fn five_days_of_failures_across_leaders_disable_a_sink() {
     let (journal, sink) = journal();
     journal.append(&documents(&["bad"]));
-    let trouble = Trouble {
+    let failure = Trouble {
         since: unix_ms() - FAILING_MS_MAX,
         status: None,
         reason: "no".into(),
         next_try_at: 0,
     };
-    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().trouble = Some(trouble);
-    let run = Run::start(&journal, &sink, fails_with_bad(FailureClass::Down).0);
-    is_halted(&journal, HaltCause::Failing).await;
+    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().trouble = Some(failure);
+    let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Down).0);
+    wait_for_halt(&journal, HaltCause::Failing).await;
     run.stop().await;
 }

@@ -18,28 +18,28 @@ pub(crate) struct Flaky {
     pub(crate) journal: Arc<MemoryJournal>,
     pub(crate) random: Mutex<Rng>,
     /// Percentage of attempts that fail before delivery. The same percentage fails after delivery.
-    pub(crate) per_cent: u64,
+    pub(crate) failure_percent: u64,
 }
 
 impl Destination for Flaky {
     fn shape(&self) -> DeliveryLimits {
         // Small batches, so that there are many attempts to fail.
-        let shape = self.inner.shape();
-        DeliveryLimits { batch_events: shape.batch_events.min(9), ..shape }
+        let limits = self.inner.shape();
+        DeliveryLimits { batch_events: limits.batch_events.min(9), ..limits }
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
-        let (dice, class) = {
+        let (roll, class) = {
             let mut random = self.random.lock().unwrap();
             let classes = [FailureClass::Transient, FailureClass::Rejected, FailureClass::Down];
             (random.u64(..100), classes[random.usize(..classes.len())])
         };
         Box::pin(async move {
-            if dice < self.per_cent {
+            if roll < self.failure_percent {
                 return Err(Failure::new(class, "injected before"));
             }
             let receipt = self.inner.deliver(batch).await?;
-            if dice < 2 * self.per_cent {
+            if roll < 2 * self.failure_percent {
                 return Err(Failure::new(class, "injected after"));
             }
             self.journal.acknowledged(batch.iter().map(|delivery| delivery.sequence));
@@ -48,11 +48,11 @@ impl Destination for Flaky {
     }
 }
 
-/// Rejects one document's events while `refuses` is set, and passes all other batches to the real destination.
+/// Rejects one document's events while `is_rejecting` is set, and passes all other batches to the real destination.
 pub(crate) struct Rejecting {
     pub(crate) inner: Arc<dyn Destination>,
     pub(crate) document: String,
-    pub(crate) refuses: Arc<AtomicBool>,
+    pub(crate) is_rejecting: Arc<AtomicBool>,
 }
 
 impl Destination for Rejecting {
@@ -63,7 +63,7 @@ impl Destination for Rejecting {
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(async move {
             let is_bad = batch.iter().any(|one| one.document.as_str() == self.document);
-            if is_bad && self.refuses.load(Ordering::SeqCst) {
+            if is_bad && self.is_rejecting.load(Ordering::SeqCst) {
                 return Err(Failure::new(FailureClass::Rejected, "no such unit"));
             }
             self.inner.deliver(batch).await
@@ -76,7 +76,7 @@ type Script =
 
 /// Responds according to a script, and records what it receives.
 pub(crate) struct Scripted {
-    shape: DeliveryLimits,
+    limits: DeliveryLimits,
     /// Called with the delivery and the number of previous attempts for it.
     script: Script,
     tries: Mutex<BTreeMap<u64, usize>>,
@@ -95,7 +95,7 @@ impl Scripted {
         + 'static,
     ) -> Self {
         Self {
-            shape: DeliveryLimits {
+            limits: DeliveryLimits {
                 lanes: 1024,
                 attempts_max: 64,
                 batch_events: 1,
@@ -112,7 +112,7 @@ impl Scripted {
 
 impl Destination for Scripted {
     fn shape(&self) -> DeliveryLimits {
-        self.shape
+        self.limits
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
@@ -126,13 +126,13 @@ impl Destination for Scripted {
             };
             self.attempts.lock().unwrap().push((delivery.sequence, Instant::now()));
             {
-                let (now, most) = &mut *self.running.lock().unwrap();
+                let (now, peak) = &mut *self.running.lock().unwrap();
                 *now += 1;
-                *most = (*most).max(*now);
+                *peak = (*peak).max(*now);
             }
-            let answer = (self.script)(delivery, before).await;
+            let result = (self.script)(delivery, before).await;
             self.running.lock().unwrap().0 -= 1;
-            answer?;
+            result?;
             self.delivered.lock().unwrap().push(delivery.sequence);
             Ok(Receipt::default())
         })

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use zeroize::Zeroizing;
 
 use crate::journal::{
-    CredentialsError, Journal, JournalExtent, READ_EVENTS_MAX, Unjournalled, WorkError,
+    CredentialsError, Journal, JournalExtent, READ_EVENTS_MAX, UnjournaledEvents, WorkError,
 };
 
 pub(crate) fn org() -> OrgId {
@@ -48,9 +48,9 @@ pub(crate) struct State {
     /// The sequences that destinations acknowledged; `None` if the test doesn't record them.
     pub(crate) acknowledged: Option<BTreeSet<u64>>,
     /// Whether failed events can be dead-lettered.
-    pub(crate) keeps_letters: bool,
+    pub(crate) supports_dead_letters: bool,
     /// The dead letters, each with its event.
-    pub(crate) letters: BTreeMap<u64, (DeadLetter, JournalledEvent)>,
+    pub(crate) dead_letters: BTreeMap<u64, (DeadLetter, JournalledEvent)>,
     pub(crate) retention_ms: u64,
     /// The number of rows above which the journal is considered nearly full.
     pub(crate) rows_max: u64,
@@ -61,7 +61,7 @@ pub(crate) struct State {
     /// The number of event reads.
     pub(crate) reads: u64,
     /// The sink reports received.
-    pub(crate) news: Vec<SinkNews>,
+    pub(crate) reports: Vec<SinkNews>,
     pub(crate) violations: Vec<String>,
 }
 
@@ -141,9 +141,9 @@ impl MemoryJournal {
     /// Marks dead letters as due, as `redrive` does. An empty list selects all of them.
     pub(crate) fn redrive(&self, sequences: &[u64]) {
         let mut state = self.state.lock().unwrap();
-        for (sequence, (letter, _)) in &mut state.letters {
+        for (sequence, (dead_letter, _)) in &mut state.dead_letters {
             if sequences.is_empty() || sequences.contains(sequence) {
-                letter.state = LetterState::Due;
+                dead_letter.state = LetterState::Due;
             }
         }
         drop(state);
@@ -152,7 +152,7 @@ impl MemoryJournal {
 
     /// Deletes a dead letter, as `discard` does.
     pub(crate) fn discard(&self, sequence: u64) {
-        self.state.lock().unwrap().letters.remove(&sequence);
+        self.state.lock().unwrap().dead_letters.remove(&sequence);
         self.changes.send_modify(|changes| changes.letters += 1);
     }
 
@@ -166,44 +166,44 @@ impl MemoryJournal {
         }
     }
 
-    pub(crate) fn assert_promises_held(&self) {
+    pub(crate) fn assert_no_violations(&self) {
         let state = self.state.lock().unwrap();
         assert!(state.violations.is_empty(), "{:?}", state.violations);
     }
 }
 
 impl State {
-    fn settle(&mut self, report: LetterReport) {
-        for refused in report.set_aside {
-            let found = self.events.iter().find(|event| event.sequence == refused.sequence);
+    fn update_dead_letters(&mut self, report: LetterReport) {
+        for entry in report.set_aside {
+            let found = self.events.iter().find(|event| event.sequence == entry.sequence);
             let Some(event) = found.cloned() else {
-                self.violations.push(format!("{refused:?} is no longer in the journal"));
+                self.violations.push(format!("{entry:?} is no longer in the journal"));
                 continue;
             };
-            let was_tried = refused.attempts > 0;
-            let letter = DeadLetter {
-                sequence: refused.sequence,
+            let was_attempted = entry.attempts > 0;
+            let dead_letter = DeadLetter {
+                sequence: entry.sequence,
                 app_id: event.event.app_id.clone(),
                 document: event.event.document.clone(),
                 event_id: event.event.event_id,
-                state: if was_tried { LetterState::Refused } else { LetterState::Due },
-                attempts: refused.attempts,
-                answer: refused.answer,
-                answer_headers: refused.answer_headers,
+                state: if was_attempted { LetterState::Refused } else { LetterState::Due },
+                attempts: entry.attempts,
+                answer: entry.answer,
+                answer_headers: entry.answer_headers,
                 set_aside_at: 1,
                 refused_at: None,
                 bytes: 1,
             };
-            self.letters.entry(refused.sequence).or_insert((letter, event));
+            self.dead_letters.entry(entry.sequence).or_insert((dead_letter, event));
             if let Some(known) = &mut self.acknowledged {
-                known.insert(refused.sequence);
+                known.insert(entry.sequence);
             }
         }
-        report.delivered.iter().for_each(|sequence| drop(self.letters.remove(sequence)));
-        for refused in report.refused {
-            if let Some((letter, _)) = self.letters.get_mut(&refused.sequence) {
-                letter.state = LetterState::Refused;
-                letter.attempts += refused.attempts;
+        report.delivered.iter().for_each(|sequence| drop(self.dead_letters.remove(sequence)));
+        for entry in report.refused {
+            if let Some((dead_letter, _)) = self.dead_letters.get_mut(&entry.sequence) {
+                dead_letter.state = LetterState::Refused;
+                dead_letter.attempts += entry.attempts;
             }
         }
     }
@@ -211,14 +211,14 @@ impl State {
     fn advance(&mut self, advance: CursorAdvance, epoch: Epoch) {
         let CursorAdvance { sink_id, acknowledged, ahead, .. } = advance;
         let Some(stored) = self.cursors.get(&sink_id) else { return };
-        let mut complaints = Vec::new();
+        let mut violations = Vec::new();
         if acknowledged > self.last || ahead.len() > CURSOR_RANGES_MAX {
-            complaints.push(format!("cursor {acknowledged} with {} ranges", ahead.len()));
+            violations.push(format!("cursor {acknowledged} with {} ranges", ahead.len()));
         }
         let mut above = acknowledged + 1;
         for (first, last) in &ahead {
             if *first <= above || last < first || *last > self.last {
-                complaints.push(format!("range {first}..={last} after {above}"));
+                violations.push(format!("range {first}..={last} after {above}"));
             }
             above = *last;
         }
@@ -231,7 +231,7 @@ impl State {
             for JournalledEvent { sequence, event } in &self.events {
                 let is_ours = filter.matches(&event.app_id, &event.document, event.kind);
                 if is_ours && covers(*sequence) && !known.contains(sequence) {
-                    complaints.push(format!("cursor {acknowledged} {ahead:?} passes {sequence}"));
+                    violations.push(format!("cursor {acknowledged} {ahead:?} passes {sequence}"));
                 }
             }
         }
@@ -239,7 +239,7 @@ impl State {
             let cursor = Cursor { acknowledged, ahead, epoch, ..Cursor::default() };
             self.cursors.insert(sink_id, cursor);
         }
-        self.violations.extend(complaints);
+        self.violations.extend(violations);
     }
 }
 
@@ -257,7 +257,7 @@ impl Journal for MemoryJournal {
         Ok(state.sinks.values().filter(|sink| sink.enabled).cloned().collect())
     }
 
-    fn holders(&self, _org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
+    fn sink_positions(&self, _org: &OrgId) -> Result<Vec<(Sink, u64)>, ReadError> {
         let state = self.state.lock().unwrap();
         let enabled = state.sinks.values().filter(|sink| sink.enabled);
         Ok(enabled.map(|sink| (sink.clone(), state.cursors[&sink.sink_id].acknowledged)).collect())
@@ -267,8 +267,8 @@ impl Journal for MemoryJournal {
         unreachable!("this journal has no documents: catching up is tested with real nodes")
     }
 
-    async fn report(&self, _sink: &Sink, news: SinkNews) -> Result<(), WorkError> {
-        self.state.lock().unwrap().news.push(news);
+    async fn report(&self, _sink: &Sink, reports: SinkNews) -> Result<(), WorkError> {
+        self.state.lock().unwrap().reports.push(reports);
         Ok(())
     }
 
@@ -299,48 +299,48 @@ impl Journal for MemoryJournal {
         Ok(self.state.lock().unwrap().retention_ms)
     }
 
-    fn keeps_letters(&self) -> Result<bool, ReadError> {
-        Ok(self.state.lock().unwrap().keeps_letters)
+    fn supports_dead_letters(&self) -> Result<bool, ReadError> {
+        Ok(self.state.lock().unwrap().supports_dead_letters)
     }
 
-    fn letters(&self, _org: &OrgId, _sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError> {
+    fn dead_letters(&self, _org: &OrgId, _sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError> {
         let state = self.state.lock().unwrap();
-        Ok(state.letters.values().map(|(letter, _)| letter.clone()).collect())
+        Ok(state.dead_letters.values().map(|(dead_letter, _)| dead_letter.clone()).collect())
     }
 
-    fn letter_event(
+    fn dead_letter_event(
         &self,
         _org: &OrgId,
         _sink: &SinkId,
         sequence: u64,
     ) -> Result<Option<JournalledEvent>, ReadError> {
         let state = self.state.lock().unwrap();
-        Ok(state.letters.get(&sequence).map(|(_, event)| event.clone()))
+        Ok(state.dead_letters.get(&sequence).map(|(_, event)| event.clone()))
     }
 
-    async fn settle(
+    async fn update_dead_letters(
         &self,
         _sink: &Sink,
         report: LetterReport,
-        _: Unjournalled,
+        _: UnjournaledEvents,
     ) -> Result<(), WorkError> {
         let mut state = self.state.lock().unwrap();
         if state.commit_failures > 0 {
             state.commit_failures -= 1;
-            return Err(WorkError::Later("injected".into()));
+            return Err(WorkError::Retryable("injected".into()));
         }
-        state.settle(report);
+        state.update_dead_letters(report);
         Ok(())
     }
 
     async fn commit(&self, advances: Vec<CursorAdvance>) -> Result<(), WorkError> {
         let mut state = self.state.lock().unwrap();
         if state.is_fenced {
-            return Err(WorkError::Over);
+            return Err(WorkError::Fenced);
         }
         if state.commit_failures > 0 {
             state.commit_failures -= 1;
-            return Err(WorkError::Later("injected".into()));
+            return Err(WorkError::Retryable("injected".into()));
         }
         state.commits += 1;
         for advance in advances {
@@ -352,7 +352,7 @@ impl Journal for MemoryJournal {
     async fn trim(&self, _org: OrgId, through: u64) -> Result<(), WorkError> {
         let mut state = self.state.lock().unwrap();
         if state.is_fenced {
-            return Err(WorkError::Over);
+            return Err(WorkError::Fenced);
         }
         let slowest = state
             .sinks
@@ -361,7 +361,7 @@ impl Journal for MemoryJournal {
             .map(|sink| state.cursors[&sink.sink_id].acknowledged)
             .min();
         if slowest.is_some_and(|slowest| slowest < through) {
-            return Err(WorkError::Refused(Refusal::new(
+            return Err(WorkError::Rejected(Refusal::new(
                 RefusalKind::Conflict,
                 "journal_in_use",
                 "in use",

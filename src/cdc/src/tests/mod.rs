@@ -21,7 +21,7 @@ use super::sinks::{Destination, NodeSettings, OpenContext, SinkType};
 pub(crate) use contract::{Received, Target, check_contract};
 pub(crate) use faults::{Flaky, Rejecting, Scripted};
 pub(crate) use memory::MemoryJournal;
-pub(crate) use run::{Run, quick_retries};
+pub(crate) use run::{Run, fast_retry_policy};
 
 /// Builds a destination from a `sink_type` and encoded credentials, as the supervisor does.
 pub(crate) fn open(
@@ -33,22 +33,22 @@ pub(crate) fn open(
     let credentials = credentials.map(SinkCredentials::from_json).transpose();
     let credentials = credentials.map_err(|error| error.to_string())?.unwrap_or_default();
     let org = memory::org();
-    let opening = OpenContext { epoch, ..OpenContext::for_trial(&org, &credentials, node) };
+    let context = OpenContext { epoch, ..OpenContext::for_trial(&org, &credentials, node) };
     serde_json::from_value::<SinkType>(sink_type)
         .unwrap()
-        .open(&opening)
+        .open(&context)
         .map_err(|invalid| invalid.why)
 }
 
 /// Timeout for a condition that a test waits for.
-const PATIENCE: Duration = Duration::from_secs(40);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Polls until `check` succeeds. On timeout, panics with its last error.
 pub(crate) async fn eventually<F>(what: &str, mut check: impl FnMut() -> F)
 where
     F: Future<Output = Result<(), String>>,
 {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + WAIT_TIMEOUT;
     loop {
         let Err(status) = check().await else { return };
         assert!(tokio::time::Instant::now() < deadline, "{what}: {status}");

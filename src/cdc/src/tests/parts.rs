@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use tokio::time::Instant;
 
 use super::memory::org;
-use super::{MemoryJournal, Run, Scripted, eventually, quick_retries};
+use super::{MemoryJournal, Run, Scripted, eventually, fast_retry_policy};
 use crate::circuit_breaker::CircuitBreaker;
 use crate::feed::{Source, batch};
 use crate::journal::Journal;
@@ -68,12 +68,12 @@ fn backoff_doubles_up_to_its_limit_with_full_jitter() {
     let delays: BTreeSet<Duration> = (0..50).map(|_| policy.transient.delay(6)).collect();
     assert!(delays.len() > 10, "{delays:?}");
     assert!(delays.iter().all(|delay| *delay <= Duration::from_millis(3200)));
-    assert!(policy.rejected.delay(1) >= policy.rejected.least);
+    assert!(policy.rejected.delay(1) >= policy.rejected.min);
 }
 
 #[test]
 fn circuit_breaker_admits_one_probe_until_the_destination_responds() {
-    let policy = quick_retries();
+    let policy = fast_retry_policy();
     let now = Instant::now();
     let mut breaker = CircuitBreaker::new(now);
     assert!(breaker.admits(0, now) && !breaker.admits(1, now), "it starts half-open");
@@ -110,7 +110,7 @@ proptest! {
                 }
                 2 => {
                     sequence += pick as u64;
-                    progress.pass(sequence);
+                    progress.skip_through(sequence);
                 }
                 _ => {
                     if let Some(one) = outstanding.iter().nth(pick % outstanding.len().max(1)).copied() {
@@ -183,7 +183,7 @@ async fn failing_document_parks_only_its_lane() {
 }
 
 /// Returns a destination that fails one document until it is healed.
-fn refuses_bad(healed: &Arc<AtomicBool>) -> Arc<Scripted> {
+fn failing_until_healed(healed: &Arc<AtomicBool>) -> Arc<Scripted> {
     let healed = Arc::clone(healed);
     Arc::new(Scripted::new(move |delivery, _| {
         let fails = delivery.document.as_str() == "bad:1" && !healed.load(Ordering::SeqCst);
@@ -228,21 +228,21 @@ async fn reading_stops_when_the_cursor_can_hold_no_more_ranges() {
     journal.state.lock().unwrap().acknowledged = Some((1..=5000).collect());
     let sink = journal.put_sink(any_kind(), true, 1);
     let healed = Arc::new(AtomicBool::new(false));
-    let scripted = refuses_bad(&healed);
+    let scripted = failing_until_healed(&healed);
     let last = fill_the_cursor(&journal, &sink, &scripted).await;
     // The next worker starts with a full cursor and must still make progress.
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
     healed.store(true, Ordering::SeqCst);
     reaches(&journal, last).await;
     run.stop().await;
-    journal.assert_promises_held();
+    journal.assert_no_violations();
 }
 
 #[tokio::test]
 async fn full_cursor_advances_once_the_failing_events_are_filtered_out() {
     let journal = Arc::new(MemoryJournal::new());
     let mut sink = journal.put_sink(any_kind(), true, 1);
-    let scripted = refuses_bad(&Arc::default());
+    let scripted = failing_until_healed(&Arc::default());
     let last = fill_the_cursor(&journal, &sink, &scripted).await;
     sink.filter.collections = vec!["good".to_owned()];
     let run = Run::start(&journal, &sink, scripted as _);
@@ -252,14 +252,14 @@ async fn full_cursor_advances_once_the_failing_events_are_filtered_out() {
 
 #[tokio::test]
 async fn retry_after_is_honored() {
-    const ASKED: Duration = Duration::from_millis(400);
+    const RETRY_AFTER: Duration = Duration::from_millis(400);
     let journal = Arc::new(MemoryJournal::new());
     let sink = journal.put_sink(any_kind(), true, 1);
     let scripted = Arc::new(Scripted::new(|delivery, before| {
         let fails = delivery.sequence == 1 && before == 0;
         async move {
             let failure = Failure::new(FailureClass::Transient, "busy");
-            if fails { Err(Failure { retry_after: Some(ASKED), ..failure }) } else { Ok(()) }
+            if fails { Err(Failure { retry_after: Some(RETRY_AFTER), ..failure }) } else { Ok(()) }
         }
         .boxed()
     }));
@@ -273,7 +273,7 @@ async fn retry_after_is_honored() {
     run.stop().await;
     let attempts = scripted.attempts.lock().unwrap();
     let (_, first) = attempts[0];
-    assert!(attempts.len() == 4 && attempts[1..].iter().all(|(_, at)| *at - first >= ASKED));
+    assert!(attempts.len() == 4 && attempts[1..].iter().all(|(_, at)| *at - first >= RETRY_AFTER));
 }
 
 #[tokio::test]

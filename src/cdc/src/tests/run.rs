@@ -18,11 +18,11 @@ use crate::sinks::Destination;
 use crate::worker::{self, WorkerContext};
 
 /// Returns short delays that keep tests fast.
-pub(crate) fn quick_retries() -> RetryPolicy {
+pub(crate) fn fast_retry_policy() -> RetryPolicy {
     let quick = Backoff {
-        least: Duration::ZERO,
+        min: Duration::ZERO,
         first: Duration::from_millis(1),
-        most: Duration::from_millis(20),
+        max: Duration::from_millis(20),
     };
     RetryPolicy {
         transient: quick,
@@ -57,25 +57,25 @@ impl Run {
             closing.clone(),
             CancellationToken::new(),
         ));
-        let logbook = Arc::new(AttemptLog::new(sink.clone(), journal.committed().trouble));
-        let assignment = WorkerContext {
+        let attempt_log = Arc::new(AttemptLog::new(sink.clone(), journal.committed().trouble));
+        let context = WorkerContext {
             journal: Arc::clone(journal),
             sink: sink.clone(),
             destination,
             cursor: journal.committed(),
-            letters: journal.letters(&sink.org_id, &sink.sink_id).unwrap(),
+            dead_letters: journal.dead_letters(&sink.org_id, &sink.sink_id).unwrap(),
             commits,
-            policy: quick_retries(),
+            policy: fast_retry_policy(),
             metrics: metrics.metrics().sink(&sink.org_id, &sink.sink_id),
-            logbook: Arc::clone(&logbook),
+            attempt_log: Arc::clone(&attempt_log),
             contents: None,
         };
         let (working, journal) =
-            (Box::pin(worker::run(assignment, stop.clone())), Arc::clone(journal));
+            (Box::pin(worker::run(context, stop.clone())), Arc::clone(journal));
         let worker = tokio::spawn(async move {
             tokio::select! {
                 reached = working => reached,
-                never = logbook.report(journal.as_ref()) => never,
+                never = attempt_log.report(journal.as_ref()) => never,
             }
         });
         Self { stop, closing, worker, committer, _metrics: metrics }

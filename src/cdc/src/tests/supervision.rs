@@ -9,7 +9,7 @@ use prometheus::Registry;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{MemoryJournal, eventually, quick_retries};
+use super::{MemoryJournal, eventually, fast_retry_policy};
 use crate::metrics::Registered;
 use crate::retry::Backoff;
 use crate::sinks::NodeSettings;
@@ -27,8 +27,8 @@ fn start(journal: &Arc<MemoryJournal>, root: &Path) -> Delivery {
     let registry = Registry::new();
     let metrics = Registered::new(registry.clone());
     let settings = NodeSettings { file_sink_root: root.to_owned(), ..NodeSettings::default() };
-    let retries = quick_retries();
-    let start = Backoff { most: Duration::from_millis(50), ..retries.transient };
+    let retries = fast_retry_policy();
+    let start = Backoff { max: Duration::from_millis(50), ..retries.transient };
     let timing = Timing { retries, start, trim_interval: Duration::from_millis(20) };
     let shutdown = CancellationToken::new();
     let task = tokio::spawn(Box::pin(supervisor::run(
@@ -88,8 +88,8 @@ async fn sinks_follow_their_configuration_and_the_journal_is_trimmed() {
     journal.put_sink(file("second"), false, 3);
     eventually("the worker of a disabled sink stops", async || {
         let families = delivery.registry.gather();
-        let shown = families.iter().find(|family| family.name() == "peat_cdc_cursor");
-        if shown.is_none() { Ok(()) } else { Err("its metrics are still exported".into()) }
+        let cursor_metric = families.iter().find(|family| family.name() == "peat_cdc_cursor");
+        if cursor_metric.is_none() { Ok(()) } else { Err("its metrics are still exported".into()) }
     })
     .await;
     delivery.shutdown.cancel();
@@ -135,8 +135,8 @@ async fn sink_that_fails_to_start_recovers_once_the_cause_is_fixed() {
     let delivery = start(&journal, directory.path());
     journal.put_sink(file("../escape"), true, 1);
     eventually("the cause is reported", async || {
-        let news = format!("{:?}", journal.state.lock().unwrap().news);
-        if news.contains("could not start the sink") { Ok(()) } else { Err(news) }
+        let reports = format!("{:?}", journal.state.lock().unwrap().reports);
+        if reports.contains("could not start the sink") { Ok(()) } else { Err(reports) }
     })
     .await;
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "nothing is written");

@@ -11,7 +11,7 @@ use crate::sinks::{Delivery, Failure, FailureClass};
 
 /// If a sink has no `attempts_max`, an event is dead-lettered after this many failed attempts, provided that
 /// other events were delivered in the meantime.
-pub(crate) const TRIES_MAX: u32 = 16;
+pub(crate) const DEFAULT_ATTEMPTS_MAX: u32 = 16;
 
 impl<J: Journal> Worker<J> {
     /// Decides whether a failed batch is retried, split or dead-lettered.
@@ -22,22 +22,22 @@ impl<J: Journal> Worker<J> {
                 let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
                 tracing::warn!(%org, %sink, ?delay, %failure, "sink is unavailable; retrying");
             }
-            self.lanes.returned(lane, batch);
+            self.lanes.requeue(lane, batch);
             Some(Duration::ZERO)
         } else {
             self.breaker.record_response(now);
             self.fail_in_lane(lane, batch, failure)
         };
-        if let Some(asked) = failure.retry_after {
-            self.breaker.open_for(asked.min(self.policy.retry_after_max), now);
+        if let Some(retry_delay) = failure.retry_after {
+            self.breaker.open_for(retry_delay.min(self.policy.retry_after_max), now);
         }
         let open_for = self.breaker.half_opens_at(now).map_or(Duration::ZERO, |at| at - now);
         match delay {
-            Some(delay) => self.logbook.failing(failure, delay.max(open_for)),
-            None => self.logbook.recovered(),
+            Some(delay) => self.attempt_log.record_failure(failure, delay.max(open_for)),
+            None => self.attempt_log.record_recovery(),
         }
         if failure.class == FailureClass::Gone {
-            self.logbook.halt(HaltCause::Gone);
+            self.attempt_log.halt(HaltCause::Gone);
         }
     }
 
@@ -50,20 +50,20 @@ impl<J: Journal> Worker<J> {
         failure: &Failure,
     ) -> Option<Duration> {
         if let [delivery] = &batch[..]
-            && self.is_refused_for_good(lane, delivery, failure)
+            && self.should_dead_letter(lane, delivery, failure)
         {
-            self.set_aside(lane, delivery, failure);
-            self.lanes.done(lane, &batch);
+            self.dead_letter(lane, delivery, failure);
+            self.lanes.complete(lane, &batch);
             return None;
         }
         self.lanes.halve(lane, batch.len());
         if failure.class == FailureClass::Rejected && batch.len() > 1 {
-            self.lanes.returned(lane, batch);
+            self.lanes.requeue(lane, batch);
             return None;
         }
         let first = batch.first().map(|delivery| (delivery.sequence, delivery.event_id));
         let (sequence, event_id) = first.unwrap_or_default();
-        let failures = self.lanes.failed(lane, batch);
+        let failures = self.lanes.park(lane, batch);
         let delay = match failure.class {
             FailureClass::Transient | FailureClass::Down => self.policy.transient.delay(failures),
             FailureClass::Rejected | FailureClass::Gone => self.policy.rejected.delay(failures),
@@ -85,44 +85,44 @@ impl<J: Journal> Worker<J> {
 
     /// Whether an event becomes a dead letter: the destination rejects the event, or keeps failing
     /// on this event while accepting others.
-    fn is_refused_for_good(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) -> bool {
+    fn should_dead_letter(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) -> bool {
         let (failures, since) = self.lanes.failures(lane);
-        let is_for_good = match failure.class {
+        let is_permanent = match failure.class {
             FailureClass::Rejected => true,
             FailureClass::Transient => match self.sink.attempts_max {
-                Some(most) => failures + 1 >= most,
+                Some(attempts_max) => failures + 1 >= attempts_max,
                 None => {
-                    failures + 1 >= TRIES_MAX
-                        && since.zip(self.delivered_at).is_some_and(|(since, at)| at > since)
+                    failures + 1 >= DEFAULT_ATTEMPTS_MAX
+                        && since.zip(self.last_delivered_at).is_some_and(|(since, at)| at > since)
                 }
             },
             FailureClass::Down | FailureClass::Gone => false,
         };
-        if !is_for_good || delivery.is_letter {
-            return is_for_good;
+        if !is_permanent || delivery.is_letter {
+            return is_permanent;
         }
         // If the dead-letter queue is full, the event stays in its lane and blocks it.
-        if !self.desk.letters.has_room(delivery.body.len()) {
-            self.wanted_room = Some(delivery.body.len());
+        if !self.dead_letters.queue.has_room(delivery.body.len()) {
+            self.blocked_event_bytes = Some(delivery.body.len());
             return false;
         }
-        self.journal.keeps_letters().unwrap_or_else(|error| {
+        self.journal.supports_dead_letters().unwrap_or_else(|error| {
             tracing::error!(%error, "failed to read the cluster version");
             false
         })
     }
 
     /// Dead-letters a failed event and, in strict order, the queued events of the same document.
-    fn set_aside(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) {
+    fn dead_letter(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) {
         let attempts = self.lanes.failures(lane).0 + 1;
-        let letters = &mut self.desk.letters;
+        let queue = &mut self.dead_letters.queue;
         if delivery.is_letter {
-            letters.refused(delivery.sequence, attempts, failure);
+            queue.record_rejected(delivery.sequence, attempts, failure);
         } else {
-            letters.set_aside(delivery, attempts, Some(failure));
-            if letters.holds(delivery) {
-                let behind = self.lanes.withdraw(lane, delivery);
-                behind.iter().for_each(|waiting| letters.set_aside(waiting, 0, None));
+            queue.dead_letter(delivery, attempts, Some(failure));
+            if queue.blocks(delivery) {
+                let queued = self.lanes.remove_document(lane, delivery);
+                queued.iter().for_each(|waiting| queue.dead_letter(waiting, 0, None));
             }
         }
         let (org, sink, sequence) = (&self.sink.org_id, &self.sink.sink_id, delivery.sequence);

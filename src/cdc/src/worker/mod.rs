@@ -45,7 +45,7 @@ use super::sinks::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
 const SUBMIT_INTERVAL: Duration = Duration::from_millis(20);
 /// Grace period for in-flight attempts when the worker stops. The next worker retries any attempts that don't
 /// finish in time.
-pub(crate) const DRAIN_TIME: Duration = Duration::from_millis(1000);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1000);
 /// Interval between lag measurements.
 const LAG_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -60,7 +60,7 @@ pub(crate) struct WorkerContext<J> {
     /// The committed cursor from which the worker resumes.
     pub(crate) cursor: Cursor,
     /// The sink's dead letters when the worker started.
-    pub(crate) letters: Vec<DeadLetter>,
+    pub(crate) dead_letters: Vec<DeadLetter>,
     /// The committer's queue, to which the worker submits its progress.
     pub(crate) commits: Arc<Pending>,
     /// The retry delays for each class of failure.
@@ -68,7 +68,7 @@ pub(crate) struct WorkerContext<J> {
     /// The sink's counters and gauges.
     pub(crate) metrics: SinkMetrics,
     /// The attempt log, which records attempts and failures.
-    pub(crate) logbook: Arc<AttemptLog>,
+    pub(crate) attempt_log: Arc<AttemptLog>,
     /// The document snapshots to deliver first, if the sink is catching up from current content.
     pub(crate) contents: Option<Contents>,
 }
@@ -78,23 +78,23 @@ struct Attempt {
     lane: usize,
     batch: Vec<Delivery>,
     result: Result<Receipt, Failure>,
-    took: Duration,
+    duration: Duration,
 }
 
-/// Delivers until `stop` is canceled, then drains in-flight attempts for up to [`DRAIN_TIME`]. Returns the
+/// Delivers until `stop` is canceled, then drains in-flight attempts for up to [`DRAIN_TIMEOUT`]. Returns the
 /// final cursor, for the next worker in this process. The same progress is submitted to the committer.
 pub(crate) async fn run<J: Journal>(
-    mut assignment: WorkerContext<J>,
+    mut context: WorkerContext<J>,
     stop: CancellationToken,
 ) -> Cursor {
     let (sender, mut batches) = mpsc::channel(feed::BATCHES_AHEAD);
     let source = Source {
-        org_id: assignment.sink.org_id.clone(),
-        filter: assignment.sink.filter.clone(),
-        unwrap_value: assignment.sink.unwrap_value,
+        org_id: context.sink.org_id.clone(),
+        filter: context.sink.filter.clone(),
+        unwrap_value: context.sink.unwrap_value,
     };
-    let contents = assignment.contents.take();
-    let mut worker = Worker::new(assignment);
+    let contents = context.contents.take();
+    let mut worker = Worker::new(context);
     let after = worker.progress.acknowledged();
     let journal = Arc::clone(&worker.journal);
     let reading = tokio::spawn(feed::run(journal, source, contents, after, sender));
@@ -109,15 +109,15 @@ struct Worker<J> {
     journal: Arc<J>,
     sink: Sink,
     destination: Arc<dyn Destination>,
-    shape: DeliveryLimits,
+    limits: DeliveryLimits,
     commits: Arc<Pending>,
     policy: RetryPolicy,
     metrics: SinkMetrics,
-    logbook: Arc<AttemptLog>,
+    attempt_log: Arc<AttemptLog>,
     /// The cursor's round when this worker started.
     round: Option<u64>,
     /// Size in bytes of an event that could not be dead-lettered because the dead-letter queue was full.
-    wanted_room: Option<usize>,
+    blocked_event_bytes: Option<usize>,
     /// Events from the feed that aren't in a lane yet.
     pending: VecDeque<Delivery>,
     /// The last sequence of the batch that `pending` came from.
@@ -125,9 +125,9 @@ struct Worker<J> {
     lanes: Lanes,
     breaker: CircuitBreaker,
     progress: Progress,
-    desk: DeadLetterSync<J>,
+    dead_letters: DeadLetterSync<J>,
     /// The time of the last successful delivery.
-    delivered_at: Option<Instant>,
+    last_delivered_at: Option<Instant>,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
     parked: FuturesUnordered<BoxFuture<'static, usize>>,
     /// When to submit progress next; `None` if there is nothing to submit.
@@ -136,29 +136,29 @@ struct Worker<J> {
 }
 
 impl<J: Journal> Worker<J> {
-    fn new(assignment: WorkerContext<J>) -> Self {
-        let shape = assignment.destination.shape();
+    fn new(context: WorkerContext<J>) -> Self {
+        let limits = context.destination.shape();
         Self {
-            progress: Progress::resume(&assignment.cursor),
-            desk: DeadLetterSync::new(
-                Arc::clone(&assignment.journal),
-                assignment.sink.clone(),
-                assignment.letters,
+            progress: Progress::resume(&context.cursor),
+            dead_letters: DeadLetterSync::new(
+                Arc::clone(&context.journal),
+                context.sink.clone(),
+                context.dead_letters,
             ),
-            delivered_at: None,
-            journal: assignment.journal,
-            sink: assignment.sink,
-            destination: assignment.destination,
-            shape,
-            commits: assignment.commits,
-            policy: assignment.policy,
-            metrics: assignment.metrics,
-            logbook: assignment.logbook,
-            round: assignment.cursor.round,
-            wanted_room: None,
+            last_delivered_at: None,
+            journal: context.journal,
+            sink: context.sink,
+            destination: context.destination,
+            limits,
+            commits: context.commits,
+            policy: context.policy,
+            metrics: context.metrics,
+            attempt_log: context.attempt_log,
+            round: context.cursor.round,
+            blocked_event_bytes: None,
             pending: VecDeque::new(),
             pending_through: 0,
-            lanes: Lanes::new(shape),
+            lanes: Lanes::new(limits),
             breaker: CircuitBreaker::new(Instant::now()),
             attempts: FuturesUnordered::new(),
             parked: FuturesUnordered::new(),
@@ -173,21 +173,21 @@ impl<J: Journal> Worker<J> {
         let mut changes = self.journal.changes();
         // The dead letters were read before the watch started, so reload them to pick up any changes made
         // in between.
-        self.desk.mark_stale();
+        self.dead_letters.mark_stale();
         let mut seen = changes.borrow().letters;
         loop {
             self.take();
             self.start();
             let half_opens_at = self.breaker.half_opens_at(Instant::now());
-            self.desk.begin(half_opens_at.is_none() && self.lanes.has_room(0));
+            self.dead_letters.start_operations(half_opens_at.is_none() && self.lanes.has_room(0));
             tokio::select! {
                 () = stop.cancelled() => return,
                 Some(attempt) = self.attempts.next() => self.finish(attempt),
                 Some(lane) = self.parked.next() => self.lanes.wake(lane),
-                Some(task) = self.desk.next() => self.follow(task),
-                Some(newest) = letters_changed(&mut changes, seen) => {
+                Some(task) = self.dead_letters.next() => self.run_task(task),
+                Some(newest) = dead_letters_changed(&mut changes, seen) => {
                     seen = newest;
-                    self.desk.mark_stale();
+                    self.dead_letters.mark_stale();
                 }
                 batch = batches.recv(), if self.pending.is_empty() => match batch {
                     Some(batch) => self.accept(batch),
@@ -207,13 +207,13 @@ impl<J: Journal> Worker<J> {
 
     /// Waits a limited time for in-flight attempts, then submits the final progress.
     async fn drain(&mut self) {
-        let deadline = Instant::now() + DRAIN_TIME;
+        let deadline = Instant::now() + DRAIN_TIMEOUT;
         while let Ok(Some(attempt)) = tokio::time::timeout_at(deadline, self.attempts.next()).await
         {
             self.finish(attempt);
         }
-        let kept = self.desk.finish(deadline).await;
-        self.follow(Task::Acknowledge(kept));
+        let stored = self.dead_letters.finish(deadline).await;
+        self.run_task(Task::Acknowledge(stored));
         if self.submit_at.is_some() {
             self.submit();
         }
@@ -223,8 +223,8 @@ impl<J: Journal> Worker<J> {
         self.pending_through = batch.through;
         self.pending = batch.deliveries.into();
         if self.pending.is_empty() {
-            self.progress.pass(batch.through);
-            self.mark_dirty();
+            self.progress.skip_through(batch.through);
+            self.schedule_submit();
         }
     }
 
@@ -233,27 +233,27 @@ impl<J: Journal> Worker<J> {
         while let Some(next) = self.pending.front() {
             // Every earlier event was either taken or filtered out. Advancing past them may free a range in
             // a full cursor.
-            self.progress.pass(next.sequence.saturating_sub(1));
-            let letters = &mut self.desk.letters;
-            let (is_held, bytes) = (letters.holds(next), next.body.len());
+            self.progress.skip_through(next.sequence.saturating_sub(1));
+            let queue = &mut self.dead_letters.queue;
+            let (is_blocked, bytes) = (queue.blocks(next), next.body.len());
             let has_room =
-                if is_held { letters.has_room(bytes) } else { self.lanes.has_room(bytes) };
+                if is_blocked { queue.has_room(bytes) } else { self.lanes.has_room(bytes) };
             if !has_room || !self.progress.may_take(next.sequence) {
                 return;
             }
             let Some(delivery) = self.pending.pop_front() else { return };
             let sequence = delivery.sequence;
-            if !self.progress.is_acknowledged(sequence) && !letters.contains(sequence) {
+            if !self.progress.is_acknowledged(sequence) && !queue.contains(sequence) {
                 self.progress.take(sequence, delivery.observed_at);
-                if is_held {
-                    letters.set_aside(&delivery, 0, None);
+                if is_blocked {
+                    queue.dead_letter(&delivery, 0, None);
                 } else {
                     self.lanes.push(delivery);
                 }
             }
             if self.pending.is_empty() {
-                self.progress.pass(self.pending_through);
-                self.mark_dirty();
+                self.progress.skip_through(self.pending_through);
+                self.schedule_submit();
             }
         }
     }
@@ -262,7 +262,7 @@ impl<J: Journal> Worker<J> {
     fn start(&mut self) {
         let now = Instant::now();
         while self.lanes.has_ready()
-            && self.attempts.len() < self.shape.attempts_max
+            && self.attempts.len() < self.limits.attempts_max
             && self.breaker.admits(self.attempts.len(), now)
         {
             let Some((lane, batch)) = self.lanes.next_attempt() else { return };
@@ -270,19 +270,19 @@ impl<J: Journal> Worker<J> {
             #[cfg(feature = "mutants")]
             if planted(Bug::CursorBeforeDelivery) {
                 batch.iter().for_each(|delivery| self.progress.acknowledge(delivery.sequence));
-                self.mark_dirty();
+                self.schedule_submit();
             }
             let destination = Arc::clone(&self.destination);
             self.attempts.push(Box::pin(async move {
                 let result = destination.deliver(&batch).await;
-                Attempt { lane, batch, result, took: now.elapsed() }
+                Attempt { lane, batch, result, duration: now.elapsed() }
             }));
         }
     }
 
     fn finish(&mut self, attempt: Attempt) {
-        let Attempt { lane, batch, result, took } = attempt;
-        self.logbook.tried(attempt_log::attempt(&batch, &result, took));
+        let Attempt { lane, batch, result, duration } = attempt;
+        self.attempt_log.record_attempt(attempt_log::attempt(&batch, &result, duration));
         self.metrics.in_flight.sub(count(batch.len()));
         #[cfg(feature = "mutants")]
         let result = match result {
@@ -295,20 +295,20 @@ impl<J: Journal> Worker<J> {
                 self.metrics.delivered.inc_by(batch.len() as u64);
                 self.metrics.duplicates.inc_by(receipt.duplicates);
                 self.breaker.record_response(Instant::now());
-                self.delivered_at = Some(Instant::now());
-                self.logbook.recovered();
+                self.last_delivered_at = Some(Instant::now());
+                self.attempt_log.record_recovery();
                 let (latency, now_ms) = (self.metrics.latency.local(), unix_ms());
                 for delivery in &batch {
                     if !delivery.is_letter && delivery.unjournalled.is_none() {
                         latency.observe(age_seconds(delivery.observed_at, now_ms));
                     }
                     match delivery.is_letter {
-                        true => self.desk.letters.delivered(delivery.sequence),
+                        true => self.dead_letters.queue.record_delivered(delivery.sequence),
                         false => self.progress.acknowledge(delivery.sequence),
                     }
                 }
-                self.lanes.done(lane, &batch);
-                self.mark_dirty();
+                self.lanes.complete(lane, &batch);
+                self.schedule_submit();
             }
             Err(failure) => {
                 self.metrics.attempt(Some(failure.class));
@@ -319,21 +319,21 @@ impl<J: Journal> Worker<J> {
     }
 
     /// Executes a task from the dead-letter sync.
-    fn follow(&mut self, task: Task) {
+    fn run_task(&mut self, task: Task) {
         match task {
             Task::Acknowledge(sequences) => {
                 for sequence in sequences {
                     self.progress.acknowledge(sequence);
-                    self.mark_dirty();
+                    self.schedule_submit();
                 }
             }
-            Task::Try(due) => due.into_iter().for_each(|delivery| self.lanes.push(delivery)),
+            Task::Redeliver(due) => due.into_iter().for_each(|delivery| self.lanes.push(delivery)),
             Task::Nothing => {}
         }
     }
 
     /// Schedules a progress submission.
-    fn mark_dirty(&mut self) {
+    fn schedule_submit(&mut self) {
         if self.submit_at.is_none() {
             let now = Instant::now();
             let earliest = self.submitted_at.map_or(now, |last| last + SUBMIT_INTERVAL);
@@ -364,16 +364,19 @@ impl<J: Journal> Worker<J> {
         match self.journal.extent(&self.sink.org_id) {
             Ok(extent) => {
                 let lag = extent.last.saturating_sub(self.progress.acknowledged());
-                if lag == 0 && self.lanes.are_empty() && !self.desk.letters.are_leaving() {
-                    self.logbook.recovered();
+                if lag == 0 && self.lanes.is_empty() && !self.dead_letters.queue.is_draining() {
+                    self.attempt_log.record_recovery();
                 }
                 self.metrics.lag_events.set(i64::try_from(lag).unwrap_or(i64::MAX));
             }
             Err(error) => tracing::error!(%error, "failed to read the journal bounds"),
         }
-        let held = self.pending.front().filter(|next| self.desk.letters.holds(next));
-        if self.desk.is_full(held.map(|next| next.body.len()).or(self.wanted_room)) {
-            self.logbook.halt(HaltCause::LettersFull);
+        let blocked = self.pending.front().filter(|next| self.dead_letters.queue.blocks(next));
+        if self
+            .dead_letters
+            .is_full(blocked.map(|next| next.body.len()).or(self.blocked_event_bytes))
+        {
+            self.attempt_log.halt(HaltCause::LettersFull);
         }
         let waiting = self.pending.front().map(|delivery| delivery.observed_at);
         let age = self
@@ -386,14 +389,14 @@ impl<J: Journal> Worker<J> {
 }
 
 /// Waits for a redrive or discard and returns its log index, or `None` once the channel is closed.
-async fn letters_changed(changes: &mut watch::Receiver<Changes>, seen: u64) -> Option<u64> {
+async fn dead_letters_changed(changes: &mut watch::Receiver<Changes>, seen: u64) -> Option<u64> {
     changes.wait_for(|now| now.letters != seen).await.ok().map(|now| now.letters)
 }
 
-/// Sleeps until `moment`, or indefinitely if it is `None`.
-async fn until(moment: Option<Instant>) {
-    match moment {
-        Some(moment) => tokio::time::sleep_until(moment).await,
+/// Sleeps until `deadline`, or indefinitely if it is `None`.
+async fn until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,
     }
 }

@@ -39,9 +39,9 @@ pub(crate) struct FileDestination {
 }
 
 impl Open for FileSink {
-    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        let mut directory = opening.node.file_sink_root.clone();
-        for component in [opening.org.as_str(), &self.name] {
+    fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        let mut directory = context.node.file_sink_root.clone();
+        for component in [context.org.as_str(), &self.name] {
             // Valid IDs contain no path separators or dots. The name of the cluster's audit chain is
             // reserved, so it would fail validation.
             if component != CLUSTER_CHAIN {
@@ -50,14 +50,14 @@ impl Open for FileSink {
             }
             directory.push(component);
         }
-        let writer = Writer::new(directory, opening.epoch)
-            .rotating(self.rotate_bytes, self.rotate_ms.map(Duration::from_millis));
-        Ok(Arc::new(FileDestination::over(writer)))
+        let writer = Writer::new(directory, context.epoch)
+            .with_rotation(self.rotate_bytes, self.rotate_ms.map(Duration::from_millis));
+        Ok(Arc::new(FileDestination::new(writer)))
     }
 }
 
 impl FileDestination {
-    fn over(writer: Writer) -> Self {
+    fn new(writer: Writer) -> Self {
         Self { writer: Arc::new(Mutex::new(writer)) }
     }
 }

@@ -28,9 +28,10 @@ pub(crate) fn read_lines(directory: &Path) -> Vec<Received> {
     let mut lines = Vec::new();
     for (_, path) in files {
         let text = fs::read(path).unwrap();
-        let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-        let whole = text[..whole].split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-        lines.extend(whole.map(Received::parse));
+        let complete = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+        let complete =
+            text[..complete].split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+        lines.extend(complete.map(Received::parse));
     }
     lines
 }
@@ -81,8 +82,8 @@ fn partial_last_lines_are_truncated_and_complete_ones_survive() {
     let directory = tempfile::tempdir().unwrap();
     writer(&directory, 5).append(b"one\ntwo\n").unwrap();
     writer(&directory, 6).append(b"three\n").unwrap();
-    for (epoch, whole) in [(5, "one\ntwo\n"), (6, "three\n")] {
-        let torn = format!("{whole}{}", "x".repeat(200_000));
+    for (epoch, complete) in [(5, "one\ntwo\n"), (6, "three\n")] {
+        let torn = format!("{complete}{}", "x".repeat(200_000));
         fs::write(path(&directory, epoch, 0), torn).unwrap();
     }
     writer(&directory, 6).append(b"four\n").unwrap();
@@ -98,8 +99,8 @@ fn file_locked_by_another_writer_is_neither_truncated_nor_written() {
     let directory = tempfile::tempdir().unwrap();
     let mut first = writer(&directory, 5);
     first.append(b"one\n").unwrap();
-    let refused = writer(&directory, 5).append(b"two\n").unwrap_err();
-    assert!(refused.to_string().contains("another sink writes to it"), "{refused}");
+    let error = writer(&directory, 5).append(b"two\n").unwrap_err();
+    assert!(error.to_string().contains("another sink writes to it"), "{error}");
     // Simulate a deposed leader that is partway through writing a line in a shared directory.
     fs::write(path(&directory, 5, 0), "one\nhalf").unwrap();
     writer(&directory, 6).append(b"three\n").unwrap();
@@ -109,7 +110,7 @@ fn file_locked_by_another_writer_is_neither_truncated_nor_written() {
 #[test]
 fn full_file_is_rotated() {
     let directory = tempfile::tempdir().unwrap();
-    let mut writer = writer(&directory, 5).rotating(Some(10), None);
+    let mut writer = writer(&directory, 5).with_rotation(Some(10), None);
     for line in ["12345\n", "1234567890123\n", "1\n", "2\n"] {
         writer.append(line.as_bytes()).unwrap();
     }
@@ -124,9 +125,9 @@ fn full_file_is_rotated() {
 fn failed_sync_rotates_the_file_and_discards_its_unsynced_lines() {
     let directory = tempfile::tempdir().unwrap();
     let fails = Arc::new(AtomicBool::new(false));
-    let asked = Arc::clone(&fails);
+    let should_fail = Arc::clone(&fails);
     let mut writer = writer(&directory, 5).with_sync(Box::new(move |file| {
-        if asked.swap(false, Ordering::SeqCst) {
+        if should_fail.swap(false, Ordering::SeqCst) {
             return Err(std::io::Error::other("injected"));
         }
         file.sync_data()
@@ -171,10 +172,10 @@ fn lines_are_rewritten_if_the_file_is_removed_during_the_write() {
 
 #[test]
 fn file_names_sort_in_creation_order() {
-    let begun = [(4, 0), (5, 0), (5, 1), (5, 2), (5, 10), (6, 0), (10, 0)];
-    let names = begun.map(|(epoch, number)| file_name(Epoch(epoch), number));
+    let created = [(4, 0), (5, 0), (5, 1), (5, 2), (5, 10), (6, 0), (10, 0)];
+    let names = created.map(|(epoch, number)| file_name(Epoch(epoch), number));
     assert!(names.is_sorted(), "{names:?}");
-    assert_eq!(begun.map(|(e, n)| Some((Epoch(e), n))), names.map(|name| parse_file_name(&name)));
+    assert_eq!(created.map(|(e, n)| Some((Epoch(e), n))), names.map(|name| parse_file_name(&name)));
     let earlier = ["00000000000000000042.ndjson", "00000000000000000042-7.ndjson"];
     assert_eq!(earlier.map(parse_file_name), [Some((Epoch(42), 0)), Some((Epoch(42), 7))]);
 }
@@ -193,7 +194,7 @@ async fn batch_is_acknowledged_only_after_its_sync() {
         count.fetch_add(1, Ordering::SeqCst);
         open.sync_data()
     }));
-    let destination = Arc::new(FileDestination::over(writer));
+    let destination = Arc::new(FileDestination::new(writer));
     let delivering =
         tokio::spawn(async move { destination.deliver(&[delivery(1), delivery(2)]).await });
     let written = tokio::task::spawn_blocking(move || at_sync.recv().unwrap()).await.unwrap();

@@ -72,7 +72,7 @@ struct Open {
 
 impl Open {
     /// Whether the path still refers to this file.
-    fn is_in_place(&self) -> bool {
+    fn is_at_path(&self) -> bool {
         match (self.file.metadata(), std::fs::metadata(&self.path)) {
             (Ok(open), Ok(named)) => (open.dev(), open.ino()) == (named.dev(), named.ino()),
             _ => false,
@@ -101,7 +101,7 @@ impl Writer {
     }
 
     /// Sets the size and age at which files are rotated.
-    pub(crate) fn rotating(self, bytes: Option<u64>, file_age_max: Option<Duration>) -> Self {
+    pub(crate) fn with_rotation(self, bytes: Option<u64>, file_age_max: Option<Duration>) -> Self {
         Self { file_bytes_max: bytes.unwrap_or(FILE_BYTES_MAX), file_age_max, ..self }
     }
 
@@ -114,15 +114,15 @@ impl Writer {
     /// On error, the lines must be treated as not written.
     pub(crate) fn append(&mut self, lines: &[u8]) -> Result<String, WriteError> {
         for _ in 0..MOVES_MAX {
-            let is_over = |open: &Open| open.bytes + lines.len() as u64 > self.file_bytes_max;
+            let is_too_large = |open: &Open| open.bytes + lines.len() as u64 > self.file_bytes_max;
             let is_old =
                 |open: &Open| self.file_age_max.is_some_and(|age| open.opened.elapsed() >= age);
-            let is_full = |open: &Open| open.bytes > 0 && (is_over(open) || is_old(open));
-            if self.open.as_ref().is_some_and(|open| is_full(open) || !open.is_in_place()) {
-                self.leave_file();
+            let is_full = |open: &Open| open.bytes > 0 && (is_too_large(open) || is_old(open));
+            if self.open.as_ref().is_some_and(|open| is_full(open) || !open.is_at_path()) {
+                self.rotate();
             }
             self.append_once(lines)?;
-            if self.open.as_ref().is_some_and(Open::is_in_place) {
+            if self.open.as_ref().is_some_and(Open::is_at_path) {
                 return Ok(file_name(self.epoch, self.number.unwrap_or(0)));
             }
         }
@@ -147,7 +147,7 @@ impl Writer {
                 let path = open.path.display();
                 tracing::warn!(%path, %reason, "failed to truncate the file after a failed write");
             }
-            self.leave_file();
+            self.rotate();
             return Err(error);
         }
         open.bytes += lines.len() as u64;
@@ -156,7 +156,7 @@ impl Writer {
     }
 
     /// Rotates to the next file.
-    fn leave_file(&mut self) {
+    fn rotate(&mut self) {
         self.open = None;
         self.number = self.number.map(|number| number + 1);
     }
@@ -165,13 +165,13 @@ impl Writer {
         create_directory(&self.directory)?;
         let number = match self.number {
             Some(number) => number,
-            None => self.look_around()?,
+            None => self.scan_directory()?,
         };
         let path = self.directory.join(file_name(self.epoch, number));
         let is_new = !path.exists();
         let file = open_for_append(&path, true)?;
         lock(&file, &path)?;
-        let bytes = cut_torn_tail(&file)
+        let bytes = truncate_partial_line(&file)
             .map_err(|e| failed("truncate the partial last line of", &path, e))?;
         if is_new {
             sync_directory(&self.directory)?;
@@ -181,14 +181,14 @@ impl Writer {
     }
 
     /// Finds this epoch's newest file, and truncates partial lines left by crashed leaders.
-    fn look_around(&self) -> Result<u64, WriteError> {
+    fn scan_directory(&self) -> Result<u64, WriteError> {
         let listing = |error| failed("list", &self.directory, error);
         let mut newest = 0;
         for entry in std::fs::read_dir(&self.directory).map_err(listing)? {
             let entry = entry.map_err(listing)?;
             match entry.file_name().to_str().and_then(parse_file_name) {
                 Some((epoch, number)) if epoch == self.epoch => newest = newest.max(number),
-                Some((epoch, _)) if epoch < self.epoch => cut_left_behind(&entry.path())?,
+                Some((epoch, _)) if epoch < self.epoch => repair_earlier_file(&entry.path())?,
                 _ => {}
             }
         }
@@ -197,12 +197,14 @@ impl Writer {
 }
 
 /// Truncates the partial last line of an earlier epoch's file, unless a writer still has the file locked.
-fn cut_left_behind(path: &Path) -> Result<(), WriteError> {
+fn repair_earlier_file(path: &Path) -> Result<(), WriteError> {
     let file = open_for_append(path, false)?;
     match lock(&file, path) {
         Ok(()) => {
-            let cut = cut_torn_tail(&file);
-            cut.map(drop).map_err(|error| failed("truncate the partial last line of", path, error))
+            let truncated = truncate_partial_line(&file);
+            truncated
+                .map(drop)
+                .map_err(|error| failed("truncate the partial last line of", path, error))
         }
         Err(WriteError::InUse { .. }) => Ok(()),
         Err(error) => Err(error),
@@ -210,11 +212,11 @@ fn cut_left_behind(path: &Path) -> Result<(), WriteError> {
 }
 
 /// Truncates the file after its last line break. Returns the new length.
-fn cut_torn_tail(mut file: &File) -> io::Result<u64> {
+fn truncate_partial_line(mut file: &File) -> io::Result<u64> {
     let length = file.metadata()?.len();
     let mut end = length;
     let mut step = Vec::new();
-    let whole = loop {
+    let complete_bytes = loop {
         if end == 0 {
             break 0;
         }
@@ -227,11 +229,11 @@ fn cut_torn_tail(mut file: &File) -> io::Result<u64> {
         }
         end = start;
     };
-    if whole < length {
-        file.set_len(whole)?;
+    if complete_bytes < length {
+        file.set_len(complete_bytes)?;
         file.sync_data()?;
     }
-    Ok(whole)
+    Ok(complete_bytes)
 }
 
 fn open_for_append(path: &Path, create: bool) -> Result<File, WriteError> {

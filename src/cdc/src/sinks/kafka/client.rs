@@ -9,7 +9,7 @@ use rdkafka::producer::{DeliveryFuture, FutureRecord};
 
 use super::config::{FORMATION, KafkaSink};
 use super::producer::{self, Producer};
-use crate::sinks::destination::ANSWER_TIMEOUT;
+use crate::sinks::destination::RESPONSE_TIMEOUT;
 use crate::sinks::session::Server;
 use crate::sinks::{
     Delivery, Destination, Failure, FailureClass, Invalid, Open, OpenContext, Receipt,
@@ -21,8 +21,8 @@ struct Brokers {
 }
 
 impl Open for KafkaSink {
-    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        Ok(Brokers { topic: self.topic.clone(), settings: producer::settings(self, opening)? }
+    fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        Ok(Brokers { topic: self.topic.clone(), settings: producer::settings(self, context)? }
             .into_destination())
     }
 }
@@ -39,7 +39,7 @@ impl Server for Brokers {
     async fn write(&self, producer: &mut Producer, batch: &[Delivery]) -> Result<Receipt, Failure> {
         tokio::select! {
             produced = self.produce(producer, batch) => produced,
-            _ = tokio::time::timeout(ANSWER_TIMEOUT, producer.shut_out()) => Err(producer.failure()),
+            _ = tokio::time::timeout(RESPONSE_TIMEOUT, producer.all_brokers_down()) => Err(producer.failure()),
         }
     }
 }
@@ -61,13 +61,13 @@ impl Brokers {
                 Ok(stored) => last = Some((delivery, stored)),
                 // One rejection is fatal to the producer and fails all queued records. Only the rejected
                 // records report the cause.
-                Err((error, _)) if is_given_up(&error) => {
+                Err((error, _)) if is_purged(&error) => {
                     failure.get_or_insert_with(|| producer.failure());
                 }
                 Err((error, _)) => return Err(self.failure(delivery, &error)),
             }
         }
-        let answer = last.map(|(delivery, stored)| {
+        let detail = last.map(|(delivery, stored)| {
             format!(
                 "offset {} in partition {} of {}",
                 stored.offset,
@@ -75,7 +75,7 @@ impl Brokers {
                 self.topic(delivery)
             )
         });
-        failure.map_or_else(|| Ok(Receipt::new(0, answer.unwrap_or_default())), Err)
+        failure.map_or_else(|| Ok(Receipt::new(0, detail.unwrap_or_default())), Err)
     }
 
     fn enqueue(
@@ -121,7 +121,7 @@ impl Brokers {
     }
 }
 
-fn is_given_up(error: &KafkaError) -> bool {
+fn is_purged(error: &KafkaError) -> bool {
     matches!(
         error.rdkafka_error_code(),
         Some(RDKafkaErrorCode::PurgeQueue | RDKafkaErrorCode::PurgeInflight)

@@ -18,10 +18,10 @@ const TOPIC_BYTES_MAX: usize = 249;
 
 /// Returns the sink's brokers, falling back to the node's, as a comma-separated list.
 pub(super) fn brokers(sink: &KafkaSink, node: &NodeSettings) -> Result<String, Invalid> {
-    let given =
+    let configured =
         Some(&sink.brokers).filter(|brokers| !brokers.is_empty()).or(node.kafka_brokers.as_ref());
     let why = "no Kafka brokers are configured; set the sink's brokers or PEAT_CDC_KAFKA_BROKERS";
-    Ok(listed(given.ok_or_else(|| Invalid::new("brokers", why))?).join(","))
+    Ok(listed(configured.ok_or_else(|| Invalid::new("brokers", why))?).join(","))
 }
 
 impl Kind for KafkaSink {

@@ -40,23 +40,23 @@ const SETTINGS: &[(&str, &str)] = &[
 /// Returns the settings of a sink's producers.
 pub(super) fn settings(
     sink: &KafkaSink,
-    opening: &OpenContext<'_>,
+    context: &OpenContext<'_>,
 ) -> Result<ClientConfig, Invalid> {
     let mut settings = ClientConfig::new();
     for (name, value) in SETTINGS {
         settings.set(*name, *value);
     }
-    settings.set("bootstrap.servers", brokers(sink, opening.node)?);
-    settings.set("client.id", format!("peat-gateway-{}", opening.org));
-    let tls = Tls::read(opening.credentials)?;
-    if let Some(authorities) = tls.authorities_pem() {
-        settings.set("ssl.ca.pem", authorities);
+    settings.set("bootstrap.servers", brokers(sink, context.node)?);
+    settings.set("client.id", format!("peat-gateway-{}", context.org));
+    let tls = Tls::read(context.credentials)?;
+    if let Some(ca_bundle) = tls.ca_bundle_pem() {
+        settings.set("ssl.ca.pem", ca_bundle);
     }
     if let Some((chain, key)) = tls.identity_pem() {
         settings.set("ssl.certificate.pem", chain).set("ssl.key.pem", key.as_str());
     }
-    let transport = if sink.tls || tls.is_given() { "ssl" } else { "plaintext" };
-    match sink.sasl.zip(opening.credentials.login()?) {
+    let transport = if sink.tls || tls.is_configured() { "ssl" } else { "plaintext" };
+    match sink.sasl.zip(context.credentials.login()?) {
         None => settings.set("security.protocol", transport),
         Some((mechanism, (user, password))) => {
             let mechanism = match mechanism {
@@ -78,7 +78,7 @@ pub(super) fn settings(
 pub(super) struct Producer {
     /// `None` only while the producer is being dropped.
     client: Option<FutureProducer<Listener>>,
-    complaints: watch::Sender<ConnectionError>,
+    errors: watch::Sender<ConnectionError>,
 }
 
 /// The library's latest connection error. Queued records don't report why they are stuck.
@@ -91,8 +91,8 @@ struct ConnectionError {
 impl Producer {
     /// Starts a producer, which connects in the background.
     pub(super) fn start(settings: &ClientConfig) -> Result<Self, Failure> {
-        let complaints = watch::Sender::default();
-        let client = settings.create_with_context(Listener(complaints.clone()));
+        let errors = watch::Sender::default();
+        let client = settings.create_with_context(Listener(errors.clone()));
         let client = client.map_err(|error| match error {
             // The library's message includes the value, which may be a key.
             KafkaError::ClientConfig(_, _, name, _) => {
@@ -100,23 +100,23 @@ impl Producer {
             }
             error => Failure::down(format!("could not start a producer: {error}")),
         })?;
-        Ok(Self { client: Some(client), complaints })
+        Ok(Self { client: Some(client), errors })
     }
 
     /// Resets the all-brokers-down flag, and waits until the producer can't connect to any broker.
-    pub(super) async fn shut_out(&self) {
-        self.complaints.send_modify(|complaint| complaint.has_no_broker = false);
-        let mut complaints = self.complaints.subscribe();
-        let is_shut_out =
-            |complaint: &ConnectionError| complaint.has_no_broker && !complaint.reason.is_empty();
+    pub(super) async fn all_brokers_down(&self) {
+        self.errors.send_modify(|latest| latest.has_no_broker = false);
+        let mut errors = self.errors.subscribe();
+        let is_unreachable =
+            |latest: &ConnectionError| latest.has_no_broker && !latest.reason.is_empty();
         // The sender is a field of this producer, so the wait can't fail.
-        complaints.wait_for(is_shut_out).await.ok();
+        errors.wait_for(is_unreachable).await.ok();
     }
 
     /// Returns the reason that records aren't being acknowledged.
     pub(super) fn failure(&self) -> Failure {
-        match self.complaints.borrow().reason.as_str() {
-            "" => Failure::silence(),
+        match self.errors.borrow().reason.as_str() {
+            "" => Failure::timeout(),
             reason => Failure::down(format!("could not produce: {reason}")),
         }
     }
@@ -147,9 +147,9 @@ impl ClientContext for Listener {
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
-        self.0.send_modify(|complaint| match error.rdkafka_error_code() {
-            Some(RDKafkaErrorCode::AllBrokersDown) => complaint.has_no_broker = true,
-            _ => reason.clone_into(&mut complaint.reason),
+        self.0.send_modify(|latest| match error.rdkafka_error_code() {
+            Some(RDKafkaErrorCode::AllBrokersDown) => latest.has_no_broker = true,
+            _ => reason.clone_into(&mut latest.reason),
         });
     }
 }

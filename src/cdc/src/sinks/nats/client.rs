@@ -28,17 +28,17 @@ struct NatsDestination {
 }
 
 impl Open for NatsSink {
-    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        let url = Some(&self.url).filter(|url| !url.is_empty()).or(opening.node.nats_url.as_ref());
+    fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        let url = Some(&self.url).filter(|url| !url.is_empty()).or(context.node.nats_url.as_ref());
         let why = "no NATS server is configured; set the sink's url or PEAT_CDC_NATS_URL";
         let target = Target {
             url: url.ok_or_else(|| Invalid::new("url", why))?.clone(),
-            org: opening.org.clone(),
+            org: context.org.clone(),
             prefix: self.subject_prefix.clone(),
-            replicas: opening.node.nats_stream_replicas.max(1),
+            replicas: context.node.nats_stream_replicas.max(1),
         };
-        connection::options(opening.credentials)?;
-        let (credentials, cloudevents) = (opening.credentials.clone(), self.cloudevents);
+        connection::options(context.credentials)?;
+        let (credentials, cloudevents) = (context.credentials.clone(), self.cloudevents);
         Ok(Arc::new(NatsDestination {
             target,
             credentials,
@@ -69,8 +69,8 @@ impl NatsDestination {
         tokio::select! {
             ack = acknowledged => match ack {
                 Ok(ack) => {
-                    let answer = format!("message {} in stream {}", ack.sequence, ack.stream);
-                    Ok(Receipt::new(u64::from(ack.duplicate), answer))
+                    let detail = format!("message {} in stream {}", ack.sequence, ack.stream);
+                    Ok(Receipt::new(u64::from(ack.duplicate), detail))
                 }
                 Err(error) => Err(publish_failure(connection, &error)),
             },
@@ -95,7 +95,7 @@ impl Destination for NatsDestination {
             let mut receipt = Receipt::default();
             for delivery in batch {
                 let newest = self.publish(delivery).await?;
-                receipt = Receipt::new(receipt.duplicates + newest.duplicates, newest.answer);
+                receipt = Receipt::new(receipt.duplicates + newest.duplicates, newest.detail);
             }
             Ok(receipt)
         })
@@ -103,16 +103,16 @@ impl Destination for NatsDestination {
 }
 
 fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
-    let reason = format!("could not publish: {error}{}", connection.denial());
-    let answer = error.source().and_then(|cause| cause.downcast_ref::<jetstream::Error>());
-    let exceeds_stream = answer
-        .is_some_and(|answer| answer.error_code() == ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM);
+    let reason = format!("could not publish: {error}{}", connection.permission_errors());
+    let response = error.source().and_then(|cause| cause.downcast_ref::<jetstream::Error>());
+    let exceeds_stream_limit = response
+        .is_some_and(|response| response.error_code() == ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM);
     let class = match error.kind() {
-        _ if exceeds_stream => FailureClass::Rejected,
+        _ if exceeds_stream_limit => FailureClass::Rejected,
         PublishErrorKind::MaxPayloadExceeded => FailureClass::Rejected,
         // The stream may have been deleted, so check it again before the next attempt.
         PublishErrorKind::StreamNotFound => {
-            connection.forget_stream();
+            connection.invalidate_stream();
             FailureClass::Down
         }
         PublishErrorKind::BrokenPipe => FailureClass::Down,

@@ -26,7 +26,7 @@ impl Kind for NatsSink {
             let url = server_url::parse(server.trim(), &["nats", "tls"])?;
             if !matches!(url.path(), "" | "/") || url.query().is_some() {
                 let why = "must be nats://host:port or tls://host:port, or a comma-separated list of these";
-                return Err(server_url::refuse(why));
+                return Err(server_url::invalid(why));
             }
         }
         let is_token = |token: &str| {
@@ -52,12 +52,12 @@ impl Kind for NatsSink {
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
         check_token("token", credentials.token.as_ref())?;
-        let ways = [
+        let methods = [
             credentials.login()?.is_some(),
             credentials.token.is_some(),
             credentials.creds.is_some(),
         ];
-        if ways.into_iter().filter(|given| *given).count() > 1 {
+        if methods.into_iter().filter(|is_set| *is_set).count() > 1 {
             return Err(Invalid::new(
                 "",
                 "credentials must use only one authentication method: user and password, token, or creds",
@@ -65,9 +65,9 @@ impl Kind for NatsSink {
         }
         if let Some(creds) = &mut credentials.creds {
             let why = "must be the contents of a .creds file, with a user JWT and an nkey seed";
-            let tidied =
-                creds_file::tidied(creds.expose()).ok_or_else(|| Invalid::of("creds", why))?;
-            *creds = SecretText::new(tidied.as_str());
+            let normalize =
+                creds_file::normalize(creds.expose()).ok_or_else(|| Invalid::of("creds", why))?;
+            *creds = SecretText::new(normalize.as_str());
         }
         Ok(())
     }

@@ -38,7 +38,7 @@ pub(super) struct Connection {
     /// The context for publishing and for JetStream API calls.
     pub(super) context: Context,
     /// Counts lost connections.
-    losses: watch::Receiver<u64>,
+    disconnects: watch::Receiver<u64>,
     /// Permission violations reported by the server. They arrive asynchronously, and the denied request never
     /// gets a response.
     denied: watch::Receiver<Vec<String>>,
@@ -55,7 +55,7 @@ impl Connection {
         target: &Target,
         credentials: &SinkCredentials,
     ) -> Result<Self, String> {
-        let (count_loss, losses) = watch::channel(0);
+        let (disconnect_sender, disconnects) = watch::channel(0);
         let (deny, denied) = watch::channel(Vec::new());
         let options = options(credentials).map_err(|error| error.to_string())?;
         let servers: Vec<&str> = target.url.split_terminator(',').map(str::trim).collect();
@@ -65,16 +65,16 @@ impl Connection {
             .event_callback(move |event| {
                 match &event {
                     Event::Disconnected | Event::Closed => {
-                        count_loss.send_modify(|count| *count += 1);
+                        disconnect_sender.send_modify(|count| *count += 1);
                     }
                     // The server's permissions may have changed since the last connection.
                     Event::Connected => deny.send_modify(Vec::clear),
-                    Event::ServerError(ServerError::Other(said))
-                        if said.to_lowercase().contains(DENIAL) =>
+                    Event::ServerError(ServerError::Other(message))
+                        if message.to_lowercase().contains(DENIAL) =>
                     {
                         deny.send_modify(|denied| {
-                            if denied.len() < DENIALS_MAX && !denied.contains(said) {
-                                denied.push(said.clone());
+                            if denied.len() < DENIALS_MAX && !denied.contains(message) {
+                                denied.push(message.clone());
                             }
                         });
                     }
@@ -90,7 +90,7 @@ impl Connection {
             .max_ack_inflight(4 * LANES)
             .backpressure_on_inflight(true)
             .build(client.clone());
-        Ok(Self { client, context, losses, denied, stream_checked: AtomicBool::new(false) })
+        Ok(Self { client, context, disconnects, denied, stream_checked: AtomicBool::new(false) })
     }
 
     /// Whether the client is connected to a server.
@@ -100,10 +100,10 @@ impl Connection {
 
     /// Returns a future that resolves the next time the connection is lost.
     pub(super) fn lost(&self) -> impl Future<Output = ()> + use<> {
-        let mut losses = self.losses.clone();
-        losses.mark_unchanged();
+        let mut disconnects = self.disconnects.clone();
+        disconnects.mark_unchanged();
         async move {
-            if losses.changed().await.is_err() {
+            if disconnects.changed().await.is_err() {
                 // The client and its callback were dropped, so no acknowledgment can arrive.
                 tracing::debug!("the NATS client stopped");
             }
@@ -111,18 +111,18 @@ impl Connection {
     }
 
     /// Returns the reported permission violations as a suffix for an error message; empty if there are none.
-    pub(super) fn denial(&self) -> String {
+    pub(super) fn permission_errors(&self) -> String {
         match self.denied.borrow().join(", ") {
-            said if said.is_empty() => said,
-            said => format!("; the server reported: {said}"),
+            message if message.is_empty() => message,
+            message => format!("; the server reported: {message}"),
         }
     }
 
     /// Waits until the server reports that this user isn't permitted to manage streams.
-    async fn denied_to_manage(&self) {
+    async fn stream_management_denied(&self) {
         let mut denied = self.denied.clone();
         let is_about_streams =
-            |denied: &Vec<String>| denied.iter().any(|said| said.contains(STREAM_REQUESTS));
+            |denied: &Vec<String>| denied.iter().any(|message| message.contains(STREAM_REQUESTS));
         if denied.wait_for(is_about_streams).await.is_err() {
             // The client has stopped, which the concurrent request reports.
             std::future::pending::<()>().await;
@@ -130,7 +130,7 @@ impl Connection {
     }
 
     /// Makes the next [`Connection::check`] verify the stream again.
-    pub(super) fn forget_stream(&self) {
+    pub(super) fn invalidate_stream(&self) {
         self.stream_checked.store(false, Ordering::Relaxed);
     }
 
@@ -141,7 +141,7 @@ impl Connection {
     /// Returns a human-readable description of the problem and its fix. An existing stream is never modified.
     pub(super) async fn check(&self, target: &Target) -> Result<(), String> {
         if !self.is_connected() {
-            return Err(format!("not connected to {}", shown(&target.url)));
+            return Err(format!("not connected to {}", redact_url(&target.url)));
         }
         if !self.stream_checked.load(Ordering::Relaxed) {
             // Several lanes may run this check concurrently, which is harmless.
@@ -156,7 +156,7 @@ impl Connection {
         let wanted = subject::wildcard(target);
         let found = tokio::select! {
             found = self.context.get_stream(&name) => found,
-            () = self.denied_to_manage() => {
+            () = self.stream_management_denied() => {
                 // The operator manages the stream, and this user may only publish. Acks will show whether it exists.
                 tracing::info!(stream = name, "no permission to inspect the stream; publishing without verifying it");
                 return Ok(());
@@ -171,7 +171,7 @@ impl Connection {
                 if stream.cached_info().config.description.as_deref() == Some(DESCRIPTION) {
                     // The default name is taken by another organization or prefix.
                     return self
-                        .create_stream(target, subject::own_stream_name(target), wanted)
+                        .create_stream(target, subject::unique_stream_name(target), wanted)
                         .await;
                 }
                 Err(format!(
@@ -180,12 +180,15 @@ impl Connection {
                 ))
             }
             Err(error) => match error.kind() {
-                GetStreamErrorKind::JetStream(answer)
-                    if answer.error_code() == ErrorCode::STREAM_NOT_FOUND =>
+                GetStreamErrorKind::JetStream(response)
+                    if response.error_code() == ErrorCode::STREAM_NOT_FOUND =>
                 {
                     self.create_stream(target, name, wanted).await
                 }
-                _ => Err(format!("could not look up the stream {name}: {error}{}", self.denial())),
+                _ => Err(format!(
+                    "could not look up the stream {name}: {error}{}",
+                    self.permission_errors()
+                )),
             },
         }
     }
@@ -211,21 +214,24 @@ impl Connection {
         };
         match error.kind() {
             // An operator-managed stream with a different name already captures these subjects.
-            CreateStreamErrorKind::JetStream(answer)
+            CreateStreamErrorKind::JetStream(response)
                 if [ErrorCode::STREAM_SUBJECT_OVERLAP, ErrorCode::STREAM_NAME_EXIST]
-                    .contains(&answer.error_code()) =>
+                    .contains(&response.error_code()) =>
             {
                 self.accept_stream_of_subject(&name, &wanted).await
             }
-            CreateStreamErrorKind::JetStream(answer)
-                if answer.error_code() == ErrorCode::STREAM_MAX_BYTES_REQUIRED =>
+            CreateStreamErrorKind::JetStream(response)
+                if response.error_code() == ErrorCode::STREAM_MAX_BYTES_REQUIRED =>
             {
                 Err(format!(
                     "could not create the stream {name}: the account requires a maximum stream size; create it \
                      yourself: nats stream add {name} --subjects '{wanted}' --storage file --max-bytes 10GB --defaults"
                 ))
             }
-            _ => Err(format!("could not create the stream {name}: {error}{}", self.denial())),
+            _ => Err(format!(
+                "could not create the stream {name}: {error}{}",
+                self.permission_errors()
+            )),
         }
     }
 
@@ -250,7 +256,7 @@ impl Connection {
 pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, Invalid> {
     let mut options = ConnectOptions::new();
     let tls = Tls::read(credentials)?;
-    if tls.is_given() {
+    if tls.is_configured() {
         options = options.require_tls(true).tls_client_config(tls.rustls());
     }
     if let Some((user, password)) = credentials.login()? {
@@ -269,6 +275,6 @@ pub(super) fn options(credentials: &SinkCredentials) -> Result<ConnectOptions, I
 }
 
 /// Returns a URL without any credentials, for messages.
-fn shown(url: &str) -> &str {
+fn redact_url(url: &str) -> &str {
     url.rsplit('@').next().unwrap_or(url)
 }

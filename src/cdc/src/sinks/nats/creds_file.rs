@@ -5,7 +5,7 @@ use zeroize::Zeroizing;
 
 /// Restores the layout that the NATS tools write, which is the only one that the client accepts. Variables,
 /// JSON and `$(cat …)` can mangle line breaks. Returns `None` if the JWT or the seed is missing.
-pub(super) fn tidied(text: &str) -> Option<Zeroizing<String>> {
+pub(super) fn normalize(text: &str) -> Option<Zeroizing<String>> {
     let text = Zeroizing::new(text.replace("\\n", "\n"));
     let (jwt, seed) = (part(&text, "NATS USER JWT")?, part(&text, "USER NKEY SEED")?);
     Some(Zeroizing::new(format!(
@@ -43,12 +43,12 @@ mod tests {
             FILE.replace('\n', " "),
             FILE.replace("-----BEGIN USER", "*** IMPORTANT ***\n\n-----BEGIN USER"),
         ] {
-            assert_eq!(tidied(&text).expect("a file").as_str(), FILE, "{text}");
+            assert_eq!(normalize(&text).expect("a file").as_str(), FILE, "{text}");
         }
         for text in
             ["", "SUAAAB", "-----BEGIN NATS USER JWT-----\neyJ0\n------END NATS USER JWT------"]
         {
-            assert!(tidied(text).is_none(), "{text}");
+            assert!(normalize(text).is_none(), "{text}");
         }
     }
 }

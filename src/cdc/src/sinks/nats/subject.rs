@@ -28,7 +28,7 @@ pub(super) fn stream_name(target: &Target) -> String {
 /// Returns a stream name that is unique to this organization and prefix. The default name can collide, as for
 /// `a-b` with prefix `c` and `a` with prefix `b-c`, but remains preferred because consumers refer to their
 /// streams by it.
-pub(super) fn own_stream_name(target: &Target) -> String {
+pub(super) fn unique_stream_name(target: &Target) -> String {
     let digest = Sha256::digest(wildcard(target));
     format!("peat-gw-cdc_{}_{}", target.org, hex::encode(&digest[..8]))
 }

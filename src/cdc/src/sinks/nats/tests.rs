@@ -96,13 +96,16 @@ impl Drop for Server {
     }
 }
 
-fn signing_in(server: &Server, credentials: Option<&[u8]>) -> Result<Arc<dyn Destination>, String> {
+fn open_with_credentials(
+    server: &Server,
+    credentials: Option<&[u8]>,
+) -> Result<Arc<dyn Destination>, String> {
     let sink_type = json!({ "Nats": { "url": server.url(), "subject_prefix": "changes" } });
     open(sink_type, credentials, Epoch(1), &NodeSettings::default())
 }
 
 fn destination(server: &Server) -> Arc<dyn Destination> {
-    signing_in(server, None).unwrap()
+    open_with_credentials(server, None).unwrap()
 }
 
 const STREAM: &str = "peat-gw-cdc-acme-changes";
@@ -273,22 +276,22 @@ async fn credentials_authenticate() {
     let server = Server::start(&["--user", "gateway", "--pass", "pa55"]).await;
     let deliver = async |credentials: Option<&str>| {
         let credentials = credentials.map(str::as_bytes);
-        let destination = signing_in(&server, credentials).unwrap();
+        let destination = open_with_credentials(&server, credentials).unwrap();
         destination.deliver(&[delivery("a:1")]).await
     };
-    let sealed = SinkCredentials {
+    let stored = SinkCredentials {
         user: Some(SecretText::new("gateway")),
         password: Some(SecretText::new("pa55")),
         ..SinkCredentials::default()
     };
-    deliver(Some(std::str::from_utf8(&sealed.encode()).unwrap())).await.unwrap();
+    deliver(Some(std::str::from_utf8(&stored.encode()).unwrap())).await.unwrap();
     for credentials in [None, Some("{}"), Some(r#"{"user":"gateway","password":"wr0ng"}"#)] {
         let failure = deliver(credentials).await.unwrap_err();
         assert_eq!(failure.class, FailureClass::Down, "{failure}");
         assert!(!failure.reason.contains("wr0ng"), "{failure}");
     }
     for credentials in [r#"{"creds":"s3cret"}"#, r#"{"user":"s3cret"}"#, "s3cret"] {
-        let built = signing_in(&server, Some(credentials.as_bytes()));
+        let built = open_with_credentials(&server, Some(credentials.as_bytes()));
         let reason = built.err().unwrap();
         assert!(!reason.contains("s3cret"), "{reason}");
     }
@@ -323,24 +326,24 @@ fn subject_patterns_cover_the_subjects_they_match() {
 }
 
 /// Starts a server with this configuration, and builds a sink that authenticates as `peat`.
-async fn with_rules(rules: &str) -> (Server, Arc<dyn Destination>, TempDir) {
+async fn start_with_config(config: &str) -> (Server, Arc<dyn Destination>, TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("rules.conf");
-    std::fs::write(&file, rules).unwrap();
+    std::fs::write(&file, config).unwrap();
     let server = Server::start(&["-c", file.to_str().unwrap()]).await;
     let credentials = br#"{"user":"peat","password":"peat"}"#;
-    let destination = signing_in(&server, Some(credentials)).unwrap();
+    let destination = open_with_credentials(&server, Some(credentials)).unwrap();
     (server, destination, directory)
 }
 
 #[tokio::test]
 async fn user_who_may_only_publish_delivers_into_the_operators_stream() {
-    let rules = r#"authorization { users: [
+    let config = r#"authorization { users: [
         { user: admin, password: admin }
         { user: peat, password: peat, permissions: { publish: ["acme.>"], subscribe: ["_INBOX.>"] } }
         { user: deaf, password: deaf, permissions: { publish: ["acme.>"], subscribe: ["nothing"] } }
     ] }"#;
-    let (server, destination, _directory) = with_rules(rules).await;
+    let (server, destination, _directory) = start_with_config(config).await;
     let options =
         async_nats::ConnectOptions::with_user_and_password("admin".into(), "admin".into());
     let admin = jetstream::new(options.connect(server.url()).await.unwrap());
@@ -355,19 +358,19 @@ async fn user_who_may_only_publish_delivers_into_the_operators_stream() {
     assert_eq!(state.messages, 1);
     // Without permission to subscribe to replies, delivery fails and the error names the permission.
     let deaf = br#"{"user":"deaf","password":"deaf"}"#;
-    let deaf = signing_in(&server, Some(deaf)).unwrap();
+    let deaf = open_with_credentials(&server, Some(deaf)).unwrap();
     let failure = deaf.deliver(&[delivery("units:1")]).await.unwrap_err();
     assert!(failure.reason.contains("Subscription to"), "{failure}");
 }
 
 #[tokio::test]
 async fn error_includes_the_create_command_if_the_account_requires_a_stream_size() {
-    let rules = r#"accounts {
+    let config = r#"accounts {
         A { users: [{ user: peat, password: peat }], jetstream: { max_store: 1G, max_bytes_required: true } }
         SYS { users: [{ user: sys, password: sys }] }
     }
     system_account: SYS"#;
-    let (_server, destination, _directory) = with_rules(rules).await;
+    let (_server, destination, _directory) = start_with_config(config).await;
     let failure = destination.deliver(&[delivery("units:1")]).await.unwrap_err();
     assert!(failure.reason.contains("nats stream add peat-gw-cdc-acme-changes"), "{failure}");
 }

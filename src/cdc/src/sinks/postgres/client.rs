@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::config::{PostgresSink, address, user};
 use super::tables::Statements;
 use crate::sinks::destination::CONNECT_TIMEOUT;
-use crate::sinks::session::{Server, in_time};
+use crate::sinks::session::{Server, with_timeout};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
     Delivery, Destination, Documents, Failure, FailureClass, Invalid, Open, OpenContext, Receipt,
@@ -54,30 +54,34 @@ struct Connection {
 }
 
 impl Open for PostgresSink {
-    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let (url, wants_tls) = address(self)?;
-        let tls = Tls::read(opening.credentials)?;
+        let tls = Tls::read(context.credentials)?;
         let mut login = Config::new();
         login
             .host(server_url::host(&url))
             .port(url.port().unwrap_or(DEFAULT_PORT))
-            .user(user(self, opening.credentials)?)
-            .ssl_mode(if wants_tls || tls.is_given() { SslMode::Require } else { SslMode::Disable })
+            .user(user(self, context.credentials)?)
+            .ssl_mode(if wants_tls || tls.is_configured() {
+                SslMode::Require
+            } else {
+                SslMode::Disable
+            })
             .application_name("peat-gateway")
             .connect_timeout(CONNECT_TIMEOUT);
         if let Some(database) = url.path().strip_prefix('/').filter(|name| !name.is_empty()) {
             login.dbname(server_url::decoded(database));
         }
-        if let Some(password) = &opening.credentials.password {
+        if let Some(password) = &context.credentials.password {
             login.password(password.expose());
         }
         let database = Database {
             settings: self.clone(),
             login,
             tls: MakeRustlsConnect::new(tls.rustls()),
-            org: opening.org.clone(),
-            writer: opening.writer.clone(),
-            documents: Arc::clone(&opening.documents),
+            org: context.org.clone(),
+            writer: context.writer.clone(),
+            documents: Arc::clone(&context.documents),
         };
         Ok(database.into_destination())
     }
@@ -92,13 +96,13 @@ impl Server for Database {
         let PostgresSink { url, schema } = &self.settings;
         let connected = self.login.connect(self.tls.clone()).await;
         let (client, socket) = connected.map_err(|error| {
-            Failure::down(format!("could not connect to {url}: {}", said(&error)))
+            Failure::down(format!("could not connect to {url}: {}", error_message(&error)))
         })?;
         let _socket = AbortOnDropHandle::new(tokio::spawn(socket));
         let statements = Statements::prepare(&client, schema).await.map_err(|error| {
             Failure::down(format!(
                 "could not create or use the tables in schema {schema}: {}",
-                said(&error)
+                error_message(&error)
             ))
         })?;
         Ok(Connection { client, statements, _socket })
@@ -110,29 +114,33 @@ impl Server for Database {
         batch: &[Delivery],
     ) -> Result<Receipt, Failure> {
         let Connection { client, statements, .. } = &*connection;
-        ask(client.batch_execute(BEGIN)).await?;
-        let position = self.raise_position(connection, 0).await?;
-        let fresh: Vec<&Delivery> =
+        run(client.batch_execute(BEGIN)).await?;
+        let position = self.advance_position(connection, 0).await?;
+        let new_events: Vec<&Delivery> =
             batch.iter().filter(|event| event.is_letter || event.sequence > position).collect();
         let bodies: Vec<_> =
-            fresh.iter().map(|event| String::from_utf8_lossy(&event.body)).collect();
+            new_events.iter().map(|event| String::from_utf8_lossy(&event.body)).collect();
         let added =
-            ask(client.execute(&statements.events, &[&format!("[{}]", bodies.join(","))])).await?;
-        self.write_documents(connection, &fresh).await?;
-        if let Some(last) = fresh.iter().rfind(|event| !event.is_letter) {
-            self.raise_position(connection, last.sequence).await?;
+            run(client.execute(&statements.events, &[&format!("[{}]", bodies.join(","))])).await?;
+        self.write_documents(connection, &new_events).await?;
+        if let Some(last) = new_events.iter().rfind(|event| !event.is_letter) {
+            self.advance_position(connection, last.sequence).await?;
         }
-        ask(client.batch_execute("COMMIT")).await?;
-        let answer = format!("committed; new rows in {}.events: {added}", self.settings.schema);
-        Ok(Receipt::new((batch.len() as u64).saturating_sub(added), answer))
+        run(client.batch_execute("COMMIT")).await?;
+        let detail = format!("committed; new rows in {}.events: {added}", self.settings.schema);
+        Ok(Receipt::new((batch.len() as u64).saturating_sub(added), detail))
     }
 }
 
 impl Database {
-    async fn raise_position(&self, connection: &Connection, sequence: u64) -> Result<u64, Failure> {
+    async fn advance_position(
+        &self,
+        connection: &Connection,
+        sequence: u64,
+    ) -> Result<u64, Failure> {
         let Connection { client, statements, .. } = connection;
         let row =
-            ask(client.query_one(&statements.position, &[&self.writer, &sequence.cast_signed()]))
+            run(client.query_one(&statements.position, &[&self.writer, &sequence.cast_signed()]))
                 .await?;
         Ok(row.try_get::<_, i64>(0).map_err(failure)?.try_into().unwrap_or(0))
     }
@@ -155,7 +163,7 @@ impl Database {
         }
         let named =
             newest.values().map(|event| names(&self.org, event)).collect::<Value>().to_string();
-        let rows = ask(client.query(&statements.outdated, &[&named])).await?;
+        let rows = run(client.query(&statements.outdated, &[&named])).await?;
         let outdated = rows.iter().filter_map(|row| newest.get(&(row.get(0), row.get(1))));
         let mut outdated: Vec<Delivery> = outdated.map(|event| (*event).clone()).collect();
         while !outdated.is_empty() {
@@ -167,9 +175,9 @@ impl Database {
             (contents, outdated) =
                 loading.await.map_err(|error| Failure::down(error.to_string()))?;
             let contents = contents.map_err(|error| Failure::down(error.to_string()))?;
-            ask(client.execute(&statements.contents, &[&contents])).await?;
+            run(client.execute(&statements.contents, &[&contents])).await?;
         }
-        ask(client.execute(&statements.newest_events, &[&named])).await.map(drop)
+        run(client.execute(&statements.newest_events, &[&named])).await.map(drop)
     }
 }
 
@@ -239,8 +247,8 @@ impl State {
     }
 }
 
-async fn ask<T>(answer: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
-    in_time(answer.map_err(failure)).await
+async fn run<T>(request: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
+    with_timeout(request.map_err(failure)).await
 }
 
 fn failure(error: Error) -> Failure {
@@ -250,13 +258,13 @@ fn failure(error: Error) -> Failure {
         Some("22" | "23" | "54" | "P0") => FailureClass::Rejected,
         _ => FailureClass::Down,
     };
-    Failure::new(class, format!("could not write: {}", said(&error)))
+    Failure::new(class, format!("could not write: {}", error_message(&error)))
 }
 
 /// Returns the server's message without its detail, which quotes the row.
-pub(super) fn said(error: &Error) -> String {
+pub(super) fn error_message(error: &Error) -> String {
     match error.as_db_error() {
-        Some(answer) => format!("{} (SQLSTATE {})", answer.message(), answer.code().code()),
+        Some(error) => format!("{} (SQLSTATE {})", error.message(), error.code().code()),
         None => chain(error),
     }
 }

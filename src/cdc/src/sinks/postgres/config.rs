@@ -22,13 +22,13 @@ pub(super) fn address(sink: &PostgresSink) -> Result<(Url, bool), Invalid> {
             ("sslmode", "require" | "verify-ca" | "verify-full") => true,
             ("sslmode", "disable") => false,
             ("sslmode", _) => {
-                return Err(server_url::refuse(
+                return Err(server_url::invalid(
                     "must specify sslmode=verify-full or sslmode=disable",
                 ));
             }
             _ => {
                 let why = "must not have parameters other than sslmode; put the password and certificates in the credentials";
-                return Err(server_url::refuse(why));
+                return Err(server_url::invalid(why));
             }
         };
     }

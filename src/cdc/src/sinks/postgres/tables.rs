@@ -112,7 +112,7 @@ impl Statements {
         } else {
             tracing::warn!(
                 schema,
-                error = altered.as_ref().err().map(super::client::said),
+                error = altered.as_ref().err().map(super::client::error_message),
                 "can't add or write the columns received_from, diverged and versions of the Postgres table events; writing events without them"
             );
         }

@@ -13,8 +13,8 @@ use reqwest::Url;
 
 use super::{RedisSink, config};
 use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::destination::{ANSWER_TIMEOUT, CONNECT_TIMEOUT};
-use crate::sinks::session::{Server, in_time};
+use crate::sinks::destination::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
+use crate::sinks::session::{Server, with_timeout};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
     Delivery, Destination, Failure, FailureClass, Invalid, Open, OpenContext, Receipt, server_url,
@@ -44,21 +44,21 @@ enum Connection {
 }
 
 impl Open for RedisSink {
-    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        let tls = Tls::read(opening.credentials)?;
-        let certificates = tls.is_given().then(|| TlsCertificates {
-            root_cert: tls.authorities_pem().map(String::into_bytes),
+    fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+        let tls = Tls::read(context.credentials)?;
+        let certificates = tls.is_configured().then(|| TlsCertificates {
+            root_cert: tls.ca_bundle_pem().map(String::into_bytes),
             client_tls: tls.identity_pem().map(|(chain, key)| ClientTlsConfig {
                 client_cert: chain.into_bytes(),
                 client_key: key.as_bytes().to_vec(),
             }),
         });
         let nodes: RedisResult<_> =
-            config::urls(self)?.iter().map(|url| node(url, opening.credentials)).collect();
+            config::urls(self)?.iter().map(|url| node(url, context.credentials)).collect();
         let servers = nodes.and_then(|nodes| Servers::new(nodes, self.cluster, certificates));
         let servers =
-            servers.map_err(|error| server_url::refuse(&format!("is invalid: {error}")))?;
-        Ok(Stream { settings: self.clone(), writer: opening.writer.clone(), servers }
+            servers.map_err(|error| server_url::invalid(&format!("is invalid: {error}")))?;
+        Ok(Stream { settings: self.clone(), writer: context.writer.clone(), servers }
             .into_destination())
     }
 }
@@ -88,7 +88,7 @@ impl Servers {
         if is_cluster {
             let builder = ClusterClient::builder(nodes)
                 .connection_timeout(CONNECT_TIMEOUT)
-                .response_timeout(ANSWER_TIMEOUT)
+                .response_timeout(RESPONSE_TIMEOUT)
                 .tcp_settings(tcp())
                 .retries(REDIRECTIONS_MAX);
             let builder = certificates
@@ -144,19 +144,19 @@ impl Server for Stream {
                 .arg(event.is_letter)
                 .arg(&event.body[..]);
         }
-        let (repetitions, id): (u64, String) = connection.ask(&command).await?;
-        Ok(Receipt::new(repetitions, format!("entry {id} of {stream}")))
+        let (duplicates, id): (u64, String) = connection.query(&command).await?;
+        Ok(Receipt::new(duplicates, format!("entry {id} of {stream}")))
     }
 }
 
 impl Connection {
-    async fn ask<T: FromRedisValue>(&mut self, command: &Cmd) -> Result<T, Failure> {
-        in_time(async {
-            let answer = match self {
+    async fn query<T: FromRedisValue>(&mut self, command: &Cmd) -> Result<T, Failure> {
+        with_timeout(async {
+            let response = match self {
                 Self::One(connection) => command.query_async(connection).await,
                 Self::Cluster(connection) => command.query_async(connection).await,
             };
-            answer.map_err(|error| failure("append to the stream", &error))
+            response.map_err(|error| failure("append to the stream", &error))
         })
         .await
     }
@@ -165,12 +165,12 @@ impl Connection {
     /// which looks like an outage.
     async fn check_size(&mut self, bytes: usize) -> Result<(), Failure> {
         match self
-            .ask::<(String, usize)>(redis::cmd("CONFIG").arg("GET").arg("proto-max-bulk-len"))
+            .query::<(String, usize)>(redis::cmd("CONFIG").arg("GET").arg("proto-max-bulk-len"))
             .await
         {
-            Ok((setting, most)) if bytes > most => {
+            Ok((setting, limit)) if bytes > limit => {
                 let reason = format!(
-                    "the event is {bytes} bytes, but the server's limit is {most}; raise its {setting}"
+                    "the event is {bytes} bytes, but the server's limit is {limit}; raise its {setting}"
                 );
                 Err(Failure::new(FailureClass::Rejected, reason))
             }

@@ -32,17 +32,17 @@ impl Kind for RedisSink {
         server_url::check_length(&self.url)?;
         let urls = urls(self)?;
         if urls.len() > 1 && !self.cluster {
-            return Err(server_url::refuse("may list multiple servers only if cluster is set"));
+            return Err(server_url::invalid("may list multiple servers only if cluster is set"));
         }
         for url in &urls {
             let database = url.path().trim_start_matches('/');
             if url.query().is_some() || !(database.is_empty() || database.parse::<u16>().is_ok()) {
-                return Err(server_url::refuse(
+                return Err(server_url::invalid(
                     "may contain only a database number after the host",
                 ));
             }
             if url.scheme() != urls[0].scheme() {
-                return Err(server_url::refuse("must not mix redis:// and rediss://"));
+                return Err(server_url::invalid("must not mix redis:// and rediss://"));
             }
         }
         if !(1..=SINK_TEXT_BYTES_MAX).contains(&self.stream.len()) {

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::body::Body;
 use super::{WebhookSink, headers, response_headers, retry_after, signature};
 use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::destination::{ANSWER_TIMEOUT, CONNECT_TIMEOUT};
+use crate::sinks::destination::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
 use crate::sinks::tls::Tls;
 use crate::sinks::{
     Delivery, DeliveryLimits, Destination, Failure, FailureClass, Invalid, Open, OpenContext,
@@ -24,8 +24,8 @@ use crate::sinks::{
 
 /// Timeouts for reading a response body: to get the reason for an error, and to drain a successful response so
 /// that the connection can be reused. Endpoints may keep a response open indefinitely.
-const REFUSAL_TIME: Duration = Duration::from_secs(1);
-const REST_TIME: Duration = Duration::from_millis(50);
+const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(1);
+const DRAIN_BODY_TIMEOUT: Duration = Duration::from_millis(50);
 /// Maximum bytes read from a response body, after which the connection is closed.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of characters logged from an error response body.
@@ -40,7 +40,7 @@ const BATCH_BYTES_MAX: usize = 512 << 10;
 /// lanes don't reduce concurrency.
 const LANES: usize = 256;
 /// How long an idle connection is kept open.
-const IDLE_CONNECTION_TIME: Duration = Duration::from_secs(60);
+const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The environment variable that allows webhooks to target private addresses.
 const ALLOW_PRIVATE: &str = "PEAT_WEBHOOK_ALLOW_PRIVATE";
@@ -59,33 +59,33 @@ struct WebhookDestination {
 }
 
 impl Open for WebhookSink {
-    fn open(&self, opening: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
+    fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
         let url = server_url::parse(&self.url, &["http", "https"])?;
-        let mut headers = headers::of(opening.credentials)?;
-        headers.insert("x-peat-epoch", HeaderValue::from(opening.epoch.0));
+        let mut headers = headers::of(context.credentials)?;
+        headers.insert("x-peat-epoch", HeaderValue::from(context.epoch.0));
         Ok(Arc::new(WebhookDestination {
-            client: WebhookDestination::client(&url, opening)?,
+            client: WebhookDestination::client(&url, context)?,
             url,
             settings: self.clone(),
-            org: opening.org.clone(),
-            credentials: opening.credentials.clone(),
-            signing_keys: signature::keys(opening.credentials)?,
+            org: context.org.clone(),
+            credentials: context.credentials.clone(),
+            signing_keys: signature::keys(context.credentials)?,
             headers,
-            allow_private: opening.node.webhook_allow_private,
+            allow_private: context.node.webhook_allow_private,
         }))
     }
 }
 
 impl WebhookDestination {
-    fn client(url: &Url, opening: &OpenContext<'_>) -> Result<Client, Invalid> {
-        let mut tls = Tls::read(opening.credentials)?.rustls();
+    fn client(url: &Url, context: &OpenContext<'_>) -> Result<Client, Invalid> {
+        let mut tls = Tls::read(context.credentials)?.rustls();
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-        let proxy = opening.node.webhook_proxy.as_ref();
+        let proxy = context.node.webhook_proxy.as_ref();
         let proxy = proxy.map(|proxy| proxy::for_webhooks(proxy.expose(), &Process.variables()));
         let proxy = proxy.transpose().map_err(|why| Invalid::new("", why))?;
         let resolver = guard::GuardedResolver {
             setting: ALLOW_PRIVATE,
-            allow_private: opening.node.webhook_allow_private,
+            allow_private: context.node.webhook_allow_private,
             // A sink must not be able to bypass the check by using the proxy itself as its endpoint.
             proxy: proxy
                 .as_ref()
@@ -98,8 +98,8 @@ impl WebhookDestination {
             .no_proxy()
             .tls_backend_preconfigured(tls)
             .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(ANSWER_TIMEOUT)
-            .pool_idle_timeout(IDLE_CONNECTION_TIME)
+            .timeout(RESPONSE_TIMEOUT)
+            .pool_idle_timeout(IDLE_CONNECTION_TIMEOUT)
             .dns_resolver(resolver);
         let client = match proxy {
             Some((_, proxy)) => client.proxy(proxy),
@@ -133,7 +133,7 @@ impl WebhookDestination {
         }
         let response = request.body(body.bytes).send().await;
         let response = response.map_err(|error| transport_failure(&error.without_url()))?;
-        answer(response, &self.credentials).await
+        classify_response(response, &self.credentials).await
     }
 }
 
@@ -158,19 +158,22 @@ impl Destination for WebhookDestination {
 }
 
 /// Reads a bounded part of the response and classifies it.
-async fn answer(mut response: Response, credentials: &SinkCredentials) -> Result<Receipt, Failure> {
+async fn classify_response(
+    mut response: Response,
+    credentials: &SinkCredentials,
+) -> Result<Receipt, Failure> {
     let status = response.status();
-    let asked = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
-    let retry_after = asked.and_then(|text| retry_after::parse(text, SystemTime::now()));
+    let header = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+    let retry_after = header.and_then(|text| retry_after::parse(text, SystemTime::now()));
     if status.is_success() {
-        read_bounded(&mut response, REST_TIME).await;
+        read_bounded(&mut response, DRAIN_BODY_TIMEOUT).await;
         return Ok(Receipt {
             duplicates: 0,
             status: Some(status.as_u16()),
-            answer: status.to_string(),
+            detail: status.to_string(),
         });
     }
-    let body = read_bounded(&mut response, REFUSAL_TIME).await;
+    let body = read_bounded(&mut response, ERROR_BODY_TIMEOUT).await;
     let class = match status {
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => FailureClass::Transient,
         StatusCode::UNAUTHORIZED
@@ -180,11 +183,11 @@ async fn answer(mut response: Response, credentials: &SinkCredentials) -> Result
         _ if status.is_server_error() => FailureClass::Transient,
         _ => FailureClass::Rejected,
     };
-    let what = if status.is_redirection() { " (redirects are not followed)" } else { "" };
+    let hint = if status.is_redirection() { " (redirects are not followed)" } else { "" };
     let text = credentials.hidden_in(&String::from_utf8_lossy(&body));
-    let said: String = text.chars().take(EXCERPT_CHARACTERS).collect();
-    let reason = format!("the endpoint returned {status}{what}: {said:?}");
-    let headers = Some(response_headers::kept(response.headers(), credentials));
+    let excerpt: String = text.chars().take(EXCERPT_CHARACTERS).collect();
+    let reason = format!("the endpoint returned {status}{hint}: {excerpt:?}");
+    let headers = Some(response_headers::sanitize(response.headers(), credentials));
     Err(Failure { class, reason, status: Some(status.as_u16()), headers, retry_after })
 }
 

@@ -36,7 +36,7 @@ impl Kind for WebhookSink {
             || host.ends_with(".localhost")
             || host.parse().is_ok_and(|address| !is_public(address));
         if is_private && !node.webhook_allow_private {
-            return Err(server_url::refuse(
+            return Err(server_url::invalid(
                 "must not point to a loopback, link-local, private or other special-purpose address; \
                  set PEAT_WEBHOOK_ALLOW_PRIVATE to allow it",
             ));

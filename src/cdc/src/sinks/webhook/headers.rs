@@ -8,7 +8,7 @@ use crate::sinks::credentials::SinkCredentials;
 /// Maximum number of custom headers per webhook.
 const HEADERS_MAX: usize = 16;
 /// Reserved headers that can't be customized, because they belong to the request itself or its signature.
-const HEADERS_OF_THE_REQUEST: &[&str] = &[
+const RESERVED_HEADERS: &[&str] = &[
     "connection",
     "content-encoding",
     "content-length",
@@ -26,23 +26,23 @@ const HEADERS_OF_THE_REQUEST: &[&str] = &[
 
 /// Returns the custom headers and the `Authorization` header for the bearer token.
 pub(super) fn of(credentials: &SinkCredentials) -> Result<HeaderMap, Invalid> {
-    let refuse = |predicate: &str| Invalid::of("headers", predicate);
+    let invalid = |predicate: &str| Invalid::of("headers", predicate);
     if credentials.headers.len() > HEADERS_MAX {
-        return Err(refuse(&format!("must have at most {HEADERS_MAX} entries")));
+        return Err(invalid(&format!("must have at most {HEADERS_MAX} entries")));
     }
     let mut headers = HeaderMap::new();
     for (name, value) in &credentials.headers {
         let name: HeaderName =
-            name.parse().map_err(|_| refuse("must have valid HTTP header names"))?;
-        if HEADERS_OF_THE_REQUEST.contains(&name.as_str())
+            name.parse().map_err(|_| invalid("must have valid HTTP header names"))?;
+        if RESERVED_HEADERS.contains(&name.as_str())
             || (name == AUTHORIZATION && credentials.bearer_token.is_some())
         {
-            return Err(refuse(&format!("must not include '{name}', which the gateway sets")));
+            return Err(invalid(&format!("must not include '{name}', which the gateway sets")));
         }
         headers.insert(
             name,
             secret_value(value.expose())
-                .ok_or_else(|| refuse("must have valid HTTP header values"))?,
+                .ok_or_else(|| invalid("must have valid HTTP header values"))?,
         );
     }
     if let Some(token) = &credentials.bearer_token {

@@ -9,7 +9,7 @@ use reqwest::header::HeaderMap;
 use crate::sinks::credentials::SinkCredentials;
 
 /// Headers that describe the response or the server. `location` is excluded because URLs can contain tokens.
-const HARMLESS_NAMES: &[&str] = &[
+const SAFE_NAMES: &[&str] = &[
     "accept",
     "accept-post",
     "allow",
@@ -27,7 +27,7 @@ const HARMLESS_NAMES: &[&str] = &[
     "via",
 ];
 /// Suffixes of vendor-specific header names for request IDs and rate limits.
-const HARMLESS_ENDINGS: &[&str] = &[
+const SAFE_SUFFIXES: &[&str] = &[
     "correlation-id",
     "ratelimit-limit",
     "ratelimit-remaining",
@@ -38,23 +38,23 @@ const HARMLESS_ENDINGS: &[&str] = &[
 ];
 
 /// Returns the headers to keep. Headers with values come first, so that truncation drops them last.
-pub(super) fn kept(headers: &HeaderMap, credentials: &SinkCredentials) -> Vec<AnswerHeader> {
-    let mut kept: Vec<_> = headers
+pub(super) fn sanitize(headers: &HeaderMap, credentials: &SinkCredentials) -> Vec<AnswerHeader> {
+    let mut sanitized: Vec<_> = headers
         .iter()
         .map(|(name, value)| {
-            let shown = value.to_str().ok().filter(|_| is_harmless(name.as_str()));
+            let visible = value.to_str().ok().filter(|_| is_safe(name.as_str()));
             AnswerHeader {
                 name: name.to_string(),
-                value: shown.map(|text| credentials.hidden_in(text)),
+                value: visible.map(|text| credentials.hidden_in(text)),
             }
         })
         .collect();
-    kept.sort_by_key(|header| header.value.is_none());
-    AnswerHeader::bounded(kept)
+    sanitized.sort_by_key(|header| header.value.is_none());
+    AnswerHeader::bounded(sanitized)
 }
 
-fn is_harmless(name: &str) -> bool {
-    HARMLESS_NAMES.contains(&name) || HARMLESS_ENDINGS.iter().any(|ending| name.ends_with(ending))
+fn is_safe(name: &str) -> bool {
+    SAFE_NAMES.contains(&name) || SAFE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
 }
 
 #[cfg(test)]
@@ -66,7 +66,7 @@ mod tests {
     fn cookies_unknown_headers_and_echoed_credentials_are_withheld() {
         let bearer_token = Some(SecretText::new("sesame"));
         let credentials = SinkCredentials { bearer_token, ..SinkCredentials::default() };
-        for (name, value, shown) in [
+        for (name, value, visible) in [
             ("x-amzn-requestid", "r-17", Some("r-17")),
             ("via", "proxy for sesame", Some("proxy for [hidden]")),
             ("set-cookie", "session=1", None),
@@ -74,8 +74,9 @@ mod tests {
             ("x-vendor-key", "1", None),
         ] {
             let headers = HeaderMap::from_iter([(name.parse().unwrap(), value.parse().unwrap())]);
-            let expected = AnswerHeader { name: name.to_owned(), value: shown.map(str::to_owned) };
-            assert_eq!(kept(&headers, &credentials), [expected]);
+            let expected =
+                AnswerHeader { name: name.to_owned(), value: visible.map(str::to_owned) };
+            assert_eq!(sanitize(&headers, &credentials), [expected]);
         }
     }
 }

@@ -14,14 +14,14 @@ const PREFIX: &str = "whsec_";
 /// Allowed length of a decoded signing secret, in bytes.
 const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 /// Length of a generated signing secret, in bytes.
-const FRESH_KEY_BYTES: usize = 32;
+const GENERATED_KEY_BYTES: usize = 32;
 
 /// Generates a signing secret.
 ///
 /// # Errors
 /// The operating system's random number generator failed.
 pub fn fresh_signing_secret() -> Result<SecretText, getrandom::Error> {
-    let mut bytes = Zeroizing::new([0; FRESH_KEY_BYTES]);
+    let mut bytes = Zeroizing::new([0; GENERATED_KEY_BYTES]);
     getrandom::fill(bytes.as_mut_slice())?;
     let encoded = Zeroizing::new(STANDARD.encode(bytes.as_slice()));
     Ok(SecretText::new(format!("{PREFIX}{}", *encoded)))
@@ -35,10 +35,10 @@ pub(super) fn keys(credentials: &SinkCredentials) -> Result<Vec<Zeroizing<Vec<u8
         KEY_BYTES.contains(&key.len()).then_some(key)
     };
     credentials.signing_secrets.iter().map(key).collect::<Option<_>>().ok_or_else(|| {
-        let (least, most) = (KEY_BYTES.start(), KEY_BYTES.end());
+        let (min, max) = (KEY_BYTES.start(), KEY_BYTES.end());
         Invalid::of(
             "signing_secret",
-            &format!("must be '{PREFIX}' followed by {least} to {most} bytes in base64"),
+            &format!("must be '{PREFIX}' followed by {min} to {max} bytes in base64"),
         )
     })
 }

@@ -59,14 +59,14 @@ pub(crate) struct Receiver {
 
 impl Receiver {
     pub(crate) async fn start(
-        answer: impl Fn(&Request) -> Response + Send + Sync + 'static,
+        respond: impl Fn(&Request) -> Response + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let answer: Responder = Arc::new(answer);
+        let respond: Responder = Arc::new(respond);
         let router =
-            axum::Router::new().fallback(record).with_state((Arc::clone(&requests), answer));
+            axum::Router::new().fallback(record).with_state((Arc::clone(&requests), respond));
         let server = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         Self { address, requests, server }
     }
@@ -83,14 +83,14 @@ impl Drop for Receiver {
 }
 
 async fn record(
-    State((requests, answer)): State<(Arc<Mutex<Vec<Request>>>, Responder)>,
+    State((requests, respond)): State<(Arc<Mutex<Vec<Request>>>, Responder)>,
     uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
     let request = Request { path: uri.path().to_owned(), headers, body: body.to_vec() };
     requests.lock().unwrap().push(request.clone());
-    answer(&request)
+    respond(&request)
 }
 
 impl Target for Receiver {
@@ -146,8 +146,8 @@ async fn requests_carry_signatures_that_an_independent_verifier_accepts() {
     for secret in [FIRST_SECRET, SECOND_SECRET] {
         Webhook::new(secret).unwrap().verify(&request.body, &request.headers).unwrap();
     }
-    let stranger = Webhook::new("whsec_c3RyYW5nZXJzdHJhbmdlcnN0cmFuZ2Vy").unwrap();
-    assert!(stranger.verify(&request.body, &request.headers).is_err());
+    let wrong_key = Webhook::new("whsec_c3RyYW5nZXJzdHJhbmdlcnN0cmFuZ2Vy").unwrap();
+    assert!(wrong_key.verify(&request.body, &request.headers).is_err());
     let header = |name: &str| request.headers[name].to_str().unwrap().to_owned();
     assert_eq!(header("webhook-id"), "ab".repeat(32));
     assert_eq!(header("content-type"), "application/json");
@@ -161,13 +161,13 @@ async fn requests_carry_signatures_that_an_independent_verifier_accepts() {
 #[tokio::test]
 async fn credentials_encoded_by_the_service_are_accepted() {
     let receiver = Receiver::start(|_| StatusCode::OK.into_response()).await;
-    let sealed = SinkCredentials {
+    let stored = SinkCredentials {
         signing_secrets: vec![SecretText::new(FIRST_SECRET)],
         bearer_token: Some(SecretText::new("t0ken")),
         headers: [("x-team".to_owned(), SecretText::new("blue"))].into(),
         ..SinkCredentials::default()
     };
-    for credentials in [sealed, SinkCredentials::default()] {
+    for credentials in [stored, SinkCredentials::default()] {
         let json = credentials.encode();
         let url = receiver.url();
         let built = webhook(&url, Some(&json), Epoch(1), &private()).unwrap();
@@ -225,8 +225,8 @@ async fn responses_are_classified() {
         let failure = failure(&format!("http://{}/{code}", receiver.address)).await;
         assert_eq!(failure.class, class, "{code}: {failure}");
     }
-    let refused = format!("http://127.0.0.1:{}/", crate::ports::free());
-    assert_eq!(failure(&refused).await.class, FailureClass::Down);
+    let closed_port = format!("http://127.0.0.1:{}/", crate::ports::free());
+    assert_eq!(failure(&closed_port).await.class, FailureClass::Down);
 }
 
 #[tokio::test]
@@ -342,8 +342,8 @@ async fn unfinished_response_is_classified_by_its_status() {
             while !read.ends_with(&delivery().body) {
                 stream.read_buf(&mut read).await.unwrap();
             }
-            let answer = format!("HTTP/1.1 {status}\r\ncontent-length: 99\r\n\r\nno such unit");
-            stream.write_all(answer.as_bytes()).await.unwrap();
+            let respond = format!("HTTP/1.1 {status}\r\ncontent-length: 99\r\n\r\nno such unit");
+            stream.write_all(respond.as_bytes()).await.unwrap();
             open.push(stream);
         }
         ended.await.unwrap();
@@ -374,8 +374,8 @@ async fn webhooks_use_the_configured_proxy_and_cannot_target_it() {
     assert!(failure.reason.contains("no public address"), "{failure}");
     assert_eq!(proxy.requests.lock().unwrap().len(), 1);
     let broken = &through("http://user:canary@:0");
-    let refused = webhook("http://hooks.example/", None, Epoch(1), broken);
-    let reason = refused.err().unwrap();
+    let result = webhook("http://hooks.example/", None, Epoch(1), broken);
+    let reason = result.err().unwrap();
     assert!(reason.contains("PEAT_WEBHOOK_PROXY") && !reason.contains("canary"), "{reason}");
 }
 
