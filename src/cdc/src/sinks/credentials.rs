@@ -185,7 +185,7 @@ impl SinkCredentials {
 
 /// Rejects a token that was pasted with surrounding quotes or with its variable name.
 pub(super) fn check_token(field: &'static str, token: Option<&SecretText>) -> Result<(), Invalid> {
-    match token.map(|token| Secret::saved(token.expose())) {
+    match token.map(|token| Secret::parse(token.expose())) {
         Some(Err(why)) => Err(Invalid::of(field, &format!("is {why}"))),
         _ => Ok(()),
     }

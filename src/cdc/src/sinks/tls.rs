@@ -30,8 +30,8 @@ impl Tls {
         let identity = match (&credentials.client_certificate, &credentials.client_key) {
             (None, None) => None,
             (Some(chain), Some(key)) => {
-                let key = pem::private_key(key.expose().as_bytes())
-                    .map_err(|why| invalid_pem("client_key", &why))?;
+                let key = pem::parse_private_key(key.expose().as_bytes())
+                    .map_err(|error| invalid_pem("client_key", &error))?;
                 let chain = pem::key_owner_first(certificates("client_certificate", chain)?, &key);
                 let provider = rustls::crypto::ring::default_provider();
                 let certified =
@@ -90,11 +90,11 @@ fn certificates(
     field: &'static str,
     text: &SecretText,
 ) -> Result<Vec<CertificateDer<'static>>, Invalid> {
-    pem::certificates(text.expose().as_bytes()).map_err(|why| invalid_pem(field, &why))
+    pem::parse_certificates(text.expose().as_bytes()).map_err(|error| invalid_pem(field, &error))
 }
 
-fn invalid_pem(field: &'static str, why: &str) -> Invalid {
-    Invalid::of(field, &format!("must be the contents of a PEM file: {why}"))
+fn invalid_pem(field: &'static str, error: &pem::ParseError) -> Invalid {
+    Invalid::of(field, &format!("must be the contents of a PEM file: {error}"))
 }
 
 fn chain_pem(chain: &[CertificateDer<'_>]) -> String {

@@ -48,7 +48,8 @@ impl Kind for KafkaSink {
             );
             return Err(Invalid::of("topic", &why));
         }
-        check_brokers(&brokers(self, node)?).map_err(|why| Invalid::new("brokers", why))
+        check_brokers(&brokers(self, node)?)
+            .map_err(|error| Invalid::new("brokers", error.to_string()))
     }
 
     fn credential_fields(&self) -> &'static [&'static str] {

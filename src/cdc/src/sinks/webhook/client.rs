@@ -82,7 +82,7 @@ impl WebhookDestination {
         tls.alpn_protocols = vec![b"http/1.1".to_vec()];
         let proxy = context.node.webhook_proxy.as_ref();
         let proxy = proxy.map(|proxy| proxy::for_webhooks(proxy.expose(), &Process.variables()));
-        let proxy = proxy.transpose().map_err(|why| Invalid::new("", why))?;
+        let proxy = proxy.transpose().map_err(|error| Invalid::new("", error.to_string()))?;
         let resolver = guard::GuardedResolver {
             setting: ALLOW_PRIVATE,
             allow_private: context.node.webhook_allow_private,
@@ -113,7 +113,8 @@ impl WebhookDestination {
     async fn post(&self, events: &[Delivery]) -> Result<Receipt, Failure> {
         if !self.allow_private {
             // An IP literal is never resolved, so the resolver can't reject it.
-            guard::check_host(&self.url, ALLOW_PRIVATE).map_err(Failure::down)?;
+            guard::check_host(&self.url, ALLOW_PRIVATE)
+                .map_err(|error| Failure::down(error.to_string()))?;
         }
         let body = Body::of(&self.settings, &self.org, events);
         let timestamp = unix_seconds();

@@ -363,7 +363,7 @@ async fn webhooks_use_the_configured_proxy_and_cannot_target_it() {
     let proxy = Receiver::start(|_| StatusCode::OK.into_response()).await;
     let url = format!("http://localhost:{}", proxy.address.port());
     let through = |proxy: &str| NodeSettings {
-        webhook_proxy: Secret::saved(proxy).ok(),
+        webhook_proxy: Secret::parse(proxy).ok(),
         ..NodeSettings::default()
     };
     let new = |endpoint: &str| webhook(endpoint, None, Epoch(1), &through(&url)).unwrap();
