@@ -161,7 +161,9 @@ impl<J: Journal> Pipeline<J> {
                     events: job.item.events.len(),
                     bytes: job.item.bytes,
                 },
-                Err(refusal) if refusal.code == "missing_ancestor" => Notice::Diverged(document),
+                Err(refusal) if refusal.code == code::MISSING_ANCESTOR => {
+                    Notice::Diverged(document)
+                }
                 Err(Refusal { code, detail, .. }) => {
                     Notice::Failed(document, format!("{code}: {detail}"))
                 }
@@ -185,7 +187,7 @@ impl<J: Journal> Pipeline<J> {
         };
         let reason = match &*refusal.code {
             // The links are reopened, and the devices resend the document.
-            "missing_ancestor" => return,
+            code::MISSING_ANCESTOR => return,
             code::DOCUMENT_QUOTA_EXCEEDED => GapReason::DocumentQuota,
             _ => GapReason::DocumentRejected,
         };

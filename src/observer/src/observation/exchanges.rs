@@ -9,6 +9,7 @@ use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
 use super::exchange::{Announcement, Exchange};
+use super::rejections::classify;
 use super::versions::{OVERTAKING_MAX, Origin, Transport, VersionError};
 use super::{LinkId, LinkState, Observation, SyncReply};
 use crate::document::chunks;
@@ -148,7 +149,7 @@ impl<J: Journal> Observation<J> {
                 return Ok(replica.newest_ticket > self.committed);
             }
             Some(error @ (AbsorbError::TooLarge(_) | AbsorbError::Unfolds(_))) => {
-                self.leave_alone(link, document, &error.to_string(), now);
+                self.leave_alone(link, document, classify(&error), &error.to_string(), now);
                 self.put_exchange(link, document, exchange);
                 return Ok(true);
             }

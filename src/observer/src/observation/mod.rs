@@ -26,6 +26,7 @@ use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
+use peat_gateway_control::completeness::GapReason;
 use peat_gateway_state::command::{NewEvent, PEAT_NODE_FROM};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{EventKind, event_id};
@@ -48,6 +49,7 @@ use holdings::Holdings;
 use latest::DeferredSnapshots;
 use pending_replies::PendingReplies;
 use recheck::Rechecks;
+use rejections::classify;
 use replicas::Replicas;
 use versions::{Origin, Transport, VersionError};
 
@@ -249,7 +251,10 @@ impl<J: Journal> Observation<J> {
             }
             Ok(Ok(None)) => {}
             Ok(Err(error)) => return Err(error),
-            Err(_) => self.spoilt(link, document, "Automerge panicked on the input", now),
+            Err(_) => {
+                let detail = "Automerge panicked on the input";
+                self.spoilt(link, document, GapReason::DocumentRejected, detail, now);
+            }
         }
         Ok(())
     }
@@ -385,7 +390,7 @@ impl<J: Journal> Observation<J> {
             Ok(is_kept) => Ok(is_kept.then_some(replica)),
             Err(VersionError::Read(error)) => Err(error),
             Err(VersionError::Absorb(error)) => {
-                self.spoilt(link, document, &error.to_string(), now);
+                self.spoilt(link, document, classify(&error), &error.to_string(), now);
                 Ok(None)
             }
         }

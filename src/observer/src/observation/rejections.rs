@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 use super::{LinkId, Observation, nesting};
 use crate::document::chunks::ChunkError;
-use crate::document::replica::Replica;
+use crate::document::replica::{AbsorbError, Replica};
 use crate::document_message::DocumentMessage;
 use crate::gaps::FormationGaps;
 use crate::journal::Journal;
@@ -32,7 +32,7 @@ impl<J: Journal> Observation<J> {
         now: Instant,
     ) {
         if matches!(error, ChunkError::TooLarge(_)) {
-            self.leave_alone(link, document, &error.to_string(), now);
+            self.leave_alone(link, document, GapReason::DocumentTooLarge, &error.to_string(), now);
         } else {
             self.record_gap(
                 GapReason::DocumentRejected,
@@ -50,10 +50,11 @@ impl<J: Journal> Observation<J> {
         &mut self,
         link: LinkId,
         document: &DocumentKey,
-        reason: &str,
+        reason: GapReason,
+        detail: &str,
         now: Instant,
     ) {
-        self.leave_alone(link, document, reason, now);
+        self.leave_alone(link, document, reason, detail, now);
         self.settled_first = self.newest_ticket;
         // The rebuilt replica may lack changes that the exchanges consider shared. Pending replies stay valid.
         self.links.values_mut().for_each(|state| state.forget(document));
@@ -64,15 +65,16 @@ impl<J: Journal> Observation<J> {
         &mut self,
         link: LinkId,
         document: &DocumentKey,
-        reason: &str,
+        reason: GapReason,
+        detail: &str,
         now: Instant,
     ) {
         self.metrics.documents_unanswered.inc();
-        self.gaps().record(classify(reason), Some(document.as_str()), self.device_of(link), reason);
+        self.gaps().record(reason, Some(document.as_str()), self.device_of(link), detail);
         let Some(state) = self.links.get_mut(&link) else { return };
         if state.refused.hold(document, now) {
             tracing::error!(
-                org = %self.org, app = %self.app, %document, link, reason,
+                org = %self.org, app = %self.app, %document, link, reason = detail,
                 "rejected a device's changes to a document; they remain in the mesh until this is resolved"
             );
         }
@@ -246,14 +248,13 @@ fn abbreviate(key: &str) -> String {
     format!("{prefix}…{}", hex::encode(&Sha256::digest(key)[..4]))
 }
 
-/// Distinguishes size limits from other failures by the error message.
-fn classify(message: &str) -> GapReason {
-    match ["is larger than", "more than can be", "unfolds to"]
-        .iter()
-        .any(|part| message.contains(part))
-    {
-        true => GapReason::DocumentTooLarge,
-        false => GapReason::DocumentRejected,
+/// Distinguishes size limits from other failures.
+pub(super) fn classify(error: &AbsorbError) -> GapReason {
+    match error {
+        AbsorbError::TooLarge(_) | AbsorbError::Outgrown { .. } | AbsorbError::Unfolds(_) => {
+            GapReason::DocumentTooLarge
+        }
+        AbsorbError::Invalid(_) => GapReason::DocumentRejected,
     }
 }
 
@@ -264,7 +265,6 @@ fn too_deep_detail() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::document::replica::AbsorbError;
 
     #[test]
     fn every_size_limit_is_reported_as_too_large() {
@@ -273,9 +273,10 @@ mod tests {
             AbsorbError::Outgrown { what: "document", bytes: 40 << 20 },
             ChunkError::TooLarge("too many operations").into(),
         ] {
-            assert_eq!(classify(&error.to_string()), GapReason::DocumentTooLarge, "{error}");
+            assert_eq!(classify(&error), GapReason::DocumentTooLarge, "{error}");
         }
-        let invalid = AbsorbError::Invalid("duplicate sequence number".into());
-        assert_eq!(classify(&invalid.to_string()), GapReason::DocumentRejected);
+        // The wording of the message must not matter.
+        let invalid = AbsorbError::Invalid("a sequence number is larger than expected".into());
+        assert_eq!(classify(&invalid), GapReason::DocumentRejected);
     }
 }
