@@ -56,7 +56,7 @@ pub(crate) enum ChunkError {
     Body(String),
     /// Decoding the chunks would take too much memory or time. The sender did nothing wrong, so this must
     /// be reported to an operator.
-    #[error("what a node sent unfolds to {0}")]
+    #[error("the device's data exceeds a decoding limit: {0}")]
     TooLarge(&'static str),
 }
 

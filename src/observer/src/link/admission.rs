@@ -1,8 +1,8 @@
 //! Enrollment over the mesh protocol, for devices that connect to the gateway's endpoint in a formation.
 //!
 //! ```text
-//!   device ── peat/enroll/1 ──► endpoint of the formation ──► Desk ──┐
-//!   device ── POST …/enroll ──► api ─────────────────────────────────┴─► Service::enroll decides
+//!   device ── peat/enroll/1 ──► endpoint of the formation ──► EnrollmentHandler ──┐
+//!   device ── POST …/enroll ──► api ──────────────────────────────────────────────┴─► Service::enroll decides
 //! ```
 
 use std::fmt;
@@ -32,7 +32,7 @@ pub(crate) struct EnrollmentHandler {
 
 impl fmt::Debug for EnrollmentHandler {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Desk").field("app", &self.app).finish_non_exhaustive()
+        formatter.debug_struct("EnrollmentHandler").field("app", &self.app).finish_non_exhaustive()
     }
 }
 

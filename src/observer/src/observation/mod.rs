@@ -1,7 +1,7 @@
 //! The sans-IO core of one formation. Consumes document messages, and produces journal events and replies.
 //!
 //! ```text
-//!  Sighting ──► replica ──► events, each with a ticket ──────────► pipeline ──► journal
+//!  message ───► replica ──► events, each with a ticket ──────────► pipeline ──► journal
 //!                  └──────► reply, held until the replica's newest ticket is committed ──► link
 //! ```
 //!

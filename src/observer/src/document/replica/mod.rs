@@ -31,11 +31,11 @@ const CLOCKS_BYTES_MAX: usize = 512 << 20;
 #[derive(Debug, Error)]
 pub(crate) enum AbsorbError {
     /// A change exceeds the journal's size limit.
-    #[error("a change of {0} bytes is larger than the {EVENT_BYTES_MAX} bytes that are journalled")]
+    #[error("a change of {0} bytes exceeds the journal's limit of {EVENT_BYTES_MAX} bytes")]
     TooLarge(usize),
     /// The resulting event is too large for the journal. The replica now differs from the committed
     /// state and must be rebuilt.
-    #[error("a {what} takes {bytes} bytes with its patches, more than can be journalled")]
+    #[error("a {what} of {bytes} bytes, including its patches, is too large for the journal")]
     Outgrown {
         /// Names what is too large, such as `document`.
         what: &'static str,
