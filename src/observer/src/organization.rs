@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::record::Formation;
 use tokio::sync::{mpsc, watch};
@@ -24,6 +25,11 @@ use super::observer::Observer;
 const RESTART_DELAY_MIN: Duration = Duration::from_millis(200);
 /// Maximum backoff before restarting the organization's tasks.
 const RESTART_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The delays between restarts.
+const RESTART_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(RESTART_DELAY_MIN)
+    .with_max_delay(RESTART_DELAY_MAX)
+    .without_max_times();
 /// Timeout for the tasks to stop before they are aborted.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(1500);
 
@@ -41,7 +47,7 @@ impl<J: Journal> Organization<J> {
         mut formations: watch::Receiver<Vec<Formation>>,
         shutdown: CancellationToken,
     ) {
-        let mut delay = RESTART_DELAY_MIN;
+        let mut delays = RESTART_BACKOFF.build();
         loop {
             let began = tokio::time::Instant::now();
             match self.observe(&mut formations, shutdown.child_token()).await {
@@ -58,12 +64,12 @@ impl<J: Journal> Organization<J> {
                 }
             }
             if began.elapsed() > RESTART_DELAY_MAX * 2 {
-                delay = RESTART_DELAY_MIN;
+                delays = RESTART_BACKOFF.build();
             }
+            let delay = delays.next().unwrap_or(RESTART_DELAY_MAX);
             if shutdown.run_until_cancelled(sleep(delay)).await.is_none() {
                 return;
             }
-            delay = (delay * 2).min(RESTART_DELAY_MAX);
         }
     }
 

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_cluster::causes::chain;
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_mesh::endpoint::{BindError, MeshEndpoint};
@@ -19,6 +20,11 @@ use crate::journal::Journal;
 const BEGIN_DELAY_MIN: Duration = Duration::from_millis(200);
 /// Maximum backoff before retrying a formation that failed to open.
 const BEGIN_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The delays between attempts to open a formation.
+const BEGIN_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(BEGIN_DELAY_MIN)
+    .with_max_delay(BEGIN_DELAY_MAX)
+    .without_max_times();
 /// How long a restarting formation waits for its previous port.
 const PORT_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -29,7 +35,7 @@ pub(super) async fn begin<J: Journal>(
     formation: &Formation,
 ) -> Option<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>)> {
     let (org, app) = (&around.proposer.org, &formation.app_id);
-    let mut delay = BEGIN_DELAY_MIN;
+    let mut delays = BEGIN_BACKOFF.build();
     let mut last_reason = None;
     let gaps = around.proposer.metrics.gaps.of(org, app);
     loop {
@@ -46,8 +52,8 @@ pub(super) async fn begin<J: Journal>(
                 }
             }
         }
+        let delay = delays.next().unwrap_or(BEGIN_DELAY_MAX);
         around.shutdown.run_until_cancelled(sleep(delay)).await?;
-        delay = (delay * 2).min(BEGIN_DELAY_MAX);
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_cluster::ProposeError;
 use peat_gateway_state::command::{PART_BYTES_MAX, StagePart};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
@@ -19,6 +20,11 @@ use crate::metrics::Metrics;
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
 /// Maximum backoff before a command is proposed again.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+/// The delays between proposals of one command.
+const RETRY_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(RETRY_DELAY_MIN)
+    .with_max_delay(RETRY_DELAY_MAX)
+    .without_max_times();
 
 /// The outcome of a proposal is unknown, the committed state can't be read, or this node lost leadership.
 ///
@@ -100,7 +106,7 @@ impl<J: Journal> Proposer<J> {
         command: &Command,
         is_divisible: bool,
     ) -> Result<Outcome, RestartRequired> {
-        let mut delay = RETRY_DELAY_MIN;
+        let mut delays = RETRY_BACKOFF.build();
         let mut stall = None;
         let mut report_stall = |detail: &str| {
             stall.get_or_insert_with(|| self.metrics.gaps.stall(&self.org, detail));
@@ -125,8 +131,8 @@ impl<J: Journal> Proposer<J> {
                 Err(error) => return Err(RestartRequired(error.to_string())),
             }
             self.metrics.journal_waits.inc();
+            let delay = delays.next().unwrap_or(RETRY_DELAY_MAX);
             tokio::time::sleep(delay).await;
-            delay = (delay * 2).min(RETRY_DELAY_MAX);
         }
     }
 }

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_cluster::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::dialect::Dialect;
@@ -35,6 +36,11 @@ use super::peer_errors::FormationPeerErrors;
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(200);
 /// Maximum backoff before redialing a device.
 const REDIAL_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The delays between attempts to dial a device.
+const REDIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(REDIAL_DELAY_MIN)
+    .with_max_delay(REDIAL_DELAY_MAX)
+    .without_max_times();
 /// Delay between closing a link and redialing the device. Without it, the device may mistake the new
 /// connection for the closed one.
 const FAREWELL: Duration = Duration::from_millis(500);
@@ -243,7 +249,7 @@ async fn keep_dialling(
     id: EndpointId,
     mut target: Target,
 ) {
-    let mut delay = REDIAL_DELAY_MIN;
+    let mut delays = REDIAL_BACKOFF.build();
     let mut renews = true;
     loop {
         callers.left(id).await;
@@ -255,7 +261,7 @@ async fn keep_dialling(
             Ok(link) => {
                 dialling.troubles.solved(id);
                 target.dialect = Some(link.dialect());
-                delay = REDIAL_DELAY_MIN;
+                delays = REDIAL_BACKOFF.build();
                 let ended = dialling.entrance.serve(link, renews, &dialling.shutdown).await;
                 renews = ended != Some(CloseReason::Unheard);
                 if let Some(reason) = ended {
@@ -279,8 +285,8 @@ async fn keep_dialling(
                 dialling.troubles.note(id, &error);
             }
         }
+        let delay = delays.next().unwrap_or(REDIAL_DELAY_MAX);
         sleep(delay).await;
-        delay = (delay * 2).min(REDIAL_DELAY_MAX);
     }
 }
 
