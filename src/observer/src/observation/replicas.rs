@@ -1,7 +1,8 @@
 //! An LRU cache of one formation's replicas.
 
-use std::collections::{BTreeMap, HashMap};
+use std::hash::RandomState;
 
+use lru::LruCache;
 use peat_gateway_state::ids::DocumentKey;
 
 use crate::document::replica::Replica;
@@ -13,30 +14,32 @@ const REPLICAS_MAX: usize = 4096;
 const REPLICA_BYTES_MAX: usize = 128 << 20;
 
 /// The cached replicas, by document.
-#[derive(Default)]
 pub(super) struct Replicas {
-    slots: HashMap<DocumentKey, Slot>,
-    by_use: BTreeMap<u64, DocumentKey>,
+    /// Unbounded, because [`Replicas::put`] chooses what to evict. Uses SipHash, because devices choose the keys.
+    slots: LruCache<DocumentKey, Slot, RandomState>,
     bytes: usize,
-    uses: u64,
 }
 
 struct Slot {
     replica: Replica,
-    used: u64,
     counted_bytes: usize,
+}
+
+impl Default for Replicas {
+    fn default() -> Self {
+        Self { slots: LruCache::unbounded_with_hasher(RandomState::new()), bytes: 0 }
+    }
 }
 
 impl Replicas {
     /// Returns a replica, without counting that as a use.
     pub(super) fn peek(&self, document: &DocumentKey) -> Option<&Replica> {
-        self.slots.get(document).map(|slot| &slot.replica)
+        self.slots.peek(document).map(|slot| &slot.replica)
     }
 
     /// Removes a replica for processing. Return it with [`Replicas::put`].
     pub(super) fn take(&mut self, document: &DocumentKey) -> Option<Replica> {
-        let slot = self.slots.remove(document)?;
-        self.by_use.remove(&slot.used);
+        let slot = self.slots.pop(document)?;
         self.bytes -= slot.counted_bytes;
         Some(slot.replica)
     }
@@ -45,21 +48,17 @@ impl Replicas {
     ///
     /// A replica with uncommitted changes is never evicted, because the committed state couldn't rebuild it.
     pub(super) fn put(&mut self, document: DocumentKey, replica: Replica, committed: u64) {
-        self.uses += 1;
         let counted_bytes = replica.memory_bytes();
         self.bytes += counted_bytes;
-        self.by_use.insert(self.uses, document.clone());
-        self.slots.insert(document, Slot { replica, used: self.uses, counted_bytes });
+        if let Some(replaced) = self.slots.put(document, Slot { replica, counted_bytes }) {
+            self.bytes -= replaced.counted_bytes;
+        }
         while self.slots.len() > REPLICAS_MAX || self.bytes > REPLICA_BYTES_MAX {
-            let oldest = self.by_use.iter().find_map(|(_, document)| {
-                let slot = self.slots.get(document)?;
-                (slot.replica.newest_ticket <= committed && slot.used != self.uses)
-                    .then(|| document.clone())
-            });
-            match oldest {
-                Some(document) => drop(self.take(&document)),
-                None => break,
-            }
+            // The first entry is the one that was just inserted, which stays even if it exceeds the limit.
+            let mut others = self.slots.iter().skip(1);
+            let oldest = others.rfind(|(_, slot)| slot.replica.newest_ticket <= committed);
+            let Some(document) = oldest.map(|(document, _)| document.clone()) else { break };
+            self.take(&document);
         }
     }
 }
