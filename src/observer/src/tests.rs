@@ -13,5 +13,6 @@ mod live;
 mod membership;
 mod observer;
 mod published;
+mod random;
 mod snapshots;
 mod stock_peers;

@@ -1,9 +1,11 @@
 //! Unrelated histories of one document (INV-12), each scenario with snapshots and with sync messages.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::SeedableRng as _;
 use serde_json::{Value, json};
 
 use super::fleet::Fleet;
-use super::stock_peers::Random;
+use super::random::Below as _;
 use crate::observation::versions::Transport;
 
 const A: usize = 0;
@@ -147,7 +149,7 @@ fn write_that_was_overtaken_by_a_later_one_does_not_stay() {
 }
 
 /// Runs random steps. The first `writers` devices write. The relays of a single writer copy its version.
-fn run(fleet: &mut Fleet, random: &mut Random, writers: u64, merges: bool) {
+fn run(fleet: &mut Fleet, random: &mut SplitMix64, writers: u64, merges: bool) {
     let devices = fleet.devices.len() as u64;
     for step in 0..random.below(40) {
         let [one, other] = [(); 2].map(|()| random.below(devices) as usize);
@@ -179,7 +181,7 @@ fn document_equals_what_the_devices_agree_on_or_is_diverged() {
     for seed in 0..SEEDS {
         for mut fleet in fleets(3) {
             println!("seed {seed}");
-            let mut random = Random(seed);
+            let mut random = SplitMix64::seed_from_u64(seed);
             run(&mut fleet, &mut random, 3, seed % 2 == 0);
             let is_agreed = (1..3).all(|at| fleet.held(at) == fleet.held(0));
             assert!(!is_agreed || fleet.is_diverged() || fleet.shown() == fleet.held(0));
@@ -200,7 +202,7 @@ fn lagging_relays_never_silently_hide_the_last_write_of_a_single_writer() {
     for seed in 0..SEEDS {
         for mut fleet in fleets(3) {
             println!("seed {seed}");
-            run(&mut fleet, &mut Random(seed), 1, false);
+            run(&mut fleet, &mut SplitMix64::seed_from_u64(seed), 1, false);
             assert!(fleet.shown() == fleet.held(A) || fleet.is_diverged());
         }
     }

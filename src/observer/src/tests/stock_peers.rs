@@ -11,9 +11,12 @@ use peat_gateway_mesh::json;
 use peat_gateway_state::command::{AppendChanges, DocumentBatch, RowForm, SequencedEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use prometheus::Registry;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::SeedableRng as _;
 
 use super::bench::device;
 use super::fake_journal::FakeJournal;
+use super::random::Below as _;
 use crate::document::chunks;
 use crate::document::replica::materialize;
 use crate::document_message::DocumentMessage;
@@ -25,19 +28,6 @@ use crate::reply::SyncReply;
 const SEEDS: u64 = 300;
 /// Maximum number of messages for a few devices to finish syncing one document.
 const MESSAGES_MAX: usize = 400;
-
-/// SplitMix64: the same numbers for the same seed on every machine.
-pub(super) struct Random(pub u64);
-
-impl Random {
-    pub(super) fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % end
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -72,7 +62,7 @@ impl Node {
 
 /// One document, its devices, and the messages between them and the observer.
 struct World {
-    random: Random,
+    random: SplitMix64,
     app: AppId,
     document: DocumentKey,
     journal: FakeJournal,
@@ -104,7 +94,7 @@ impl World {
             })
             .collect();
         let mut world = Self {
-            random: Random(seed),
+            random: SplitMix64::seed_from_u64(seed),
             document: DocumentKey::from_trusted("docs:one"),
             observation: Observation::new(org(), app.clone(), journal.clone(), metrics.clone()),
             app,
@@ -306,7 +296,7 @@ fn org() -> OrgId {
     OrgId::from_trusted("acme")
 }
 
-fn kinds(random: &mut Random) -> Vec<Kind> {
+fn kinds(random: &mut SplitMix64) -> Vec<Kind> {
     let kinds = [Kind::Stock, Kind::SendsV2, Kind::Forgets];
     (0..=random.below(3)).map(|_| kinds[random.below(3) as usize]).collect()
 }
@@ -315,7 +305,7 @@ fn kinds(random: &mut Random) -> Vec<Kind> {
 fn committed_changes_become_the_union_of_all_devices_and_nothing_is_relayed() {
     for seed in 0..SEEDS {
         println!("seed {seed}");
-        let mut random = Random(seed ^ 0xfeed);
+        let mut random = SplitMix64::seed_from_u64(seed ^ 0xfeed);
         let mut world = World::new(seed, &kinds(&mut random));
         world.share_history();
         world.loss_percent = [0, 0, 5, 30][random.below(4) as usize];
