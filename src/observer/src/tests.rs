@@ -2,6 +2,7 @@
 #![expect(clippy::print_stdout, reason = "a failing test shows its seed or capture")]
 
 mod admission;
+mod backlog;
 mod bench;
 mod capture;
 mod commit_order;

@@ -25,14 +25,14 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 const BEHIND_NOTED: u64 = 100;
 
 /// A device that still has this many documents to send isn't probed for suppressed writes.
-const CATCHING_UP_MIN: u64 = 100;
+pub(crate) const CATCHING_UP_MIN: u64 = 100;
 
 /// The open links, as other tasks see them.
 pub(super) type Roster = HashMap<LinkId, LinkHandle>;
 
 /// The links whose devices are due for a probe or reminder about individual documents.
 #[derive(Default)]
-pub(super) struct DueProbes {
+pub(crate) struct DueProbes {
     questioned: Vec<LinkId>,
     reminded: Vec<LinkId>,
     /// Links whose device sent no list, with their activity at that time.
@@ -49,7 +49,7 @@ struct OpenLink {
 }
 
 /// The open links of one formation. Dropping the value subtracts the links from the gauges.
-pub(super) struct Links {
+pub(crate) struct Links {
     observer: Observer,
     org: OrgId,
     app: AppId,
@@ -67,7 +67,7 @@ pub(super) struct Links {
 
 impl Links {
     /// Creates an empty set of links.
-    pub(super) fn new(
+    pub(crate) fn new(
         observer: Observer,
         (org, app): (OrgId, AppId),
         announcement: watch::Receiver<Option<Frame>>,
@@ -92,7 +92,7 @@ impl Links {
     }
 
     /// Adds an authenticated link.
-    pub(super) fn add(
+    pub(crate) fn add(
         &mut self,
         link: LinkId,
         peer: ConnectedPeer,
@@ -140,7 +140,7 @@ impl Links {
 
     /// Sends the full sync requests that are due and closes unresponsive links. Returns work for
     /// [`Links::inquire`].
-    pub(super) fn care<J: Journal>(
+    pub(crate) fn care<J: Journal>(
         &mut self,
         observation: &mut Observation<J>,
     ) -> Option<DueProbes> {

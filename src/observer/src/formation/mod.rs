@@ -35,7 +35,9 @@ use crate::link::peers::{self, Peers};
 pub(crate) use context::FormationContext;
 #[cfg(test)]
 pub(crate) use frames::observe;
-use links::Links;
+#[cfg(test)]
+pub(crate) use links::CATCHING_UP_MIN;
+pub(crate) use links::Links;
 use membership::Membership;
 use observing::ObservationTask;
 use opening::begin;

@@ -57,6 +57,19 @@ fn service(bind: SocketAddr) -> Service {
     Service::over(Arc::new(Memory::start()), keyring, settings)
 }
 
+/// Returns the state that a gateway node's formations share.
+pub(super) fn node_state(bind: SocketAddr) -> crate::Observer {
+    let metrics = Metrics::register(&Registry::new()).expect("the registry is empty");
+    crate::Observer {
+        node_name: "gateway".into(),
+        peers: Peers::default(),
+        ports: Ports::default(),
+        troubles: Troubles::new(Notices::default(), metrics.nodes_refused.clone()),
+        service: service(bind),
+        metrics,
+    }
+}
+
 pub(super) fn org() -> OrgId {
     OrgId::from_trusted("acme")
 }
@@ -90,19 +103,12 @@ impl Observer {
             changed: None,
         };
         let (formations, receiver) = watch::channel(vec![formation]);
-        let metrics = Metrics::register(&Registry::new()).unwrap();
-        let peers = Peers::default();
+        let observer = node_state(bind);
+        let (metrics, peers) = (observer.metrics.clone(), observer.peers.clone());
         let shutdown = CancellationToken::new();
         let organization = Organization {
             proposer: Proposer { org: org(), journal: journal.clone(), metrics: metrics.clone() },
-            observer: crate::Observer {
-                metrics: metrics.clone(),
-                node_name: "gateway".into(),
-                peers: peers.clone(),
-                ports: Ports::default(),
-                troubles: Troubles::new(Notices::default(), metrics.nodes_refused.clone()),
-                service: service(bind),
-            },
+            observer,
         };
         let task = tokio::spawn(organization.run(receiver, shutdown.clone()));
         Self { journal, metrics, peers, shutdown, task, formations }
