@@ -7,7 +7,7 @@
 
 use std::fmt;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
 
@@ -15,6 +15,7 @@ use peat_gateway_cluster::pem;
 use peat_gateway_identity::certificate::any_client;
 use rustls::ServerConfig;
 use sha2::{Digest, Sha256};
+use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -22,6 +23,54 @@ use zeroize::Zeroizing;
 
 /// The protocols offered by ALPN, the preferred one first.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
+
+/// The reason that the certificate and key files can't be used.
+#[derive(Debug, Error)]
+pub enum CertificateError {
+    /// A file can't be read.
+    #[error(transparent)]
+    Read(#[from] pem::FileError),
+    /// A file doesn't contain a usable certificate or key.
+    #[error("{}: {error}", path.display())]
+    Parse {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with its content.
+        error: pem::ParseError,
+    },
+    /// The key belongs to none of the certificates.
+    #[error(
+        "{}: it doesn't match any certificate in {}: the key and certificate are inconsistent",
+        key.display(),
+        cert.display()
+    )]
+    KeyMismatch {
+        /// The certificate file.
+        cert: PathBuf,
+        /// The key file.
+        key: PathBuf,
+    },
+    /// The TLS library rejects the key, for example because of its algorithm.
+    #[error("{}: {error}", key.display())]
+    UnusableKey {
+        /// The key file.
+        key: PathBuf,
+        /// The TLS library's error.
+        error: rustls::Error,
+    },
+    /// The certificate's validity period hasn't started.
+    #[error("{}: it is not valid yet", cert.display())]
+    NotYetValid {
+        /// The certificate file.
+        cert: PathBuf,
+    },
+    /// The certificate has expired.
+    #[error("{}: it has expired", cert.display())]
+    Expired {
+        /// The certificate file.
+        cert: PathBuf,
+    },
+}
 
 /// The server certificate and its key. Clones share them, so a reload applies to all clones.
 #[derive(Clone)]
@@ -36,7 +85,7 @@ struct Files {
     cert: PathBuf,
     key: PathBuf,
     /// Whether the handshake requests a client certificate.
-    asks_clients: bool,
+    request_client_cert: bool,
 }
 
 /// One loaded version of the files.
@@ -51,14 +100,19 @@ impl ServerCertificate {
     /// Loads a PEM certificate chain and its PEM key from two files. Blocks on disk I/O.
     ///
     /// An expired or not yet valid certificate only logs a warning, because a valid one can be loaded without a
-    /// restart. With `asks_clients`, the handshake requests a client certificate but doesn't require one.
+    /// restart. With `request_client_cert`, the handshake requests a client certificate but doesn't require one.
     ///
     /// # Errors
     /// A file can't be read, or the key doesn't match the certificate.
-    pub fn load(cert: PathBuf, key: PathBuf, asks_clients: bool) -> Result<Self, String> {
-        let files = Files { cert, key, asks_clients };
-        let (loaded, good_now) = Contents::read(&files)?.load(&files)?;
-        if let Err(reason) = good_now {
+    pub fn from_files(
+        cert: PathBuf,
+        key: PathBuf,
+        request_client_cert: bool,
+    ) -> Result<Self, CertificateError> {
+        let files = Files { cert, key, request_client_cert };
+        let (loaded, time_check) = Contents::read(&files)?.load(&files)?;
+        if let Err(error) = time_check {
+            let reason = error.to_string();
             tracing::warn!(reason, "clients will reject the HTTP API's certificate");
         }
         Ok(Self(Arc::new(Shared { files, current: RwLock::new(Arc::new(loaded)) })))
@@ -69,14 +123,14 @@ impl ServerCertificate {
     /// # Errors
     /// The files are invalid, or clients would reject the certificate. The old certificate stays
     /// in use.
-    pub fn reload(&self) -> Result<bool, String> {
+    pub fn reload_files(&self) -> Result<bool, CertificateError> {
         let Shared { files, current } = &*self.0;
         let contents = Contents::read(files)?;
         if contents.digest() == self.current().digest {
             return Ok(false);
         }
-        let (loaded, good_now) = contents.load(files)?;
-        good_now?;
+        let (loaded, time_check) = contents.load(files)?;
+        time_check?;
         *current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
         Ok(true)
     }
@@ -113,8 +167,8 @@ struct Contents {
 }
 
 impl Contents {
-    fn read(files: &Files) -> Result<Self, String> {
-        Ok(Self { cert: pem::read(&files.cert)?, key: pem::read(&files.key)?.into() })
+    fn read(files: &Files) -> Result<Self, CertificateError> {
+        Ok(Self { cert: pem::read_file(&files.cert)?, key: pem::read_file(&files.key)?.into() })
     }
 
     fn digest(&self) -> [u8; 32] {
@@ -127,40 +181,41 @@ impl Contents {
     }
 
     /// Builds the TLS server configuration, and reports whether the certificate is currently valid.
-    fn load(&self, files: &Files) -> Result<(Loaded, Result<(), String>), String> {
-        let wrong = |path: &Path, reason: String| format!("{}: {reason}", path.display());
-        let in_cert = |reason| wrong(&files.cert, reason);
-        let in_key = |reason| wrong(&files.key, reason);
-        let chain = pem::certificates(&self.cert).map_err(in_cert)?;
-        let key = pem::private_key(&self.key).map_err(in_key)?;
+    fn load(
+        &self,
+        files: &Files,
+    ) -> Result<(Loaded, Result<(), CertificateError>), CertificateError> {
+        let in_cert = |error| CertificateError::Parse { path: files.cert.clone(), error };
+        let in_key = |error| CertificateError::Parse { path: files.key.clone(), error };
+        let chain = pem::parse_certificates(&self.cert).map_err(in_cert)?;
+        let key = pem::parse_private_key(&self.key).map_err(in_key)?;
         let chain = pem::key_owner_first(chain, &key);
-        let validity = pem::validity(&chain[0]).map_err(in_cert)?;
+        let validity = pem::validity_period(&chain[0]).map_err(in_cert)?;
         let now = SystemTime::now();
-        let good_now = if now < validity.start {
-            Err(in_cert("it is not valid yet".to_owned()))
+        let time_check = if now < validity.start {
+            Err(CertificateError::NotYetValid { cert: files.cert.clone() })
         } else if now >= validity.end {
-            Err(in_cert("it has expired".to_owned()))
+            Err(CertificateError::Expired { cert: files.cert.clone() })
         } else {
             Ok(())
         };
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let server = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map(|versions| match files.asks_clients {
+            .map(|versions| match files.request_client_cert {
                 true => versions.with_client_cert_verifier(any_client()),
                 false => versions.with_no_client_auth(),
             })
             .and_then(|server| server.with_single_cert(chain, key));
         let mut server = server.map_err(|error| match error {
-            rustls::Error::InconsistentKeys(_) => in_key(format!(
-                "it doesn't match any certificate in {}: the key and certificate are inconsistent",
-                files.cert.display()
-            )),
-            error => in_key(error.to_string()),
+            rustls::Error::InconsistentKeys(_) => {
+                CertificateError::KeyMismatch { cert: files.cert.clone(), key: files.key.clone() }
+            }
+            error => CertificateError::UnusableKey { key: files.key.clone(), error },
         })?;
         server.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
         let loaded =
             Loaded { server: Arc::new(server), expires: validity.end, digest: self.digest() };
-        Ok((loaded, good_now))
+        Ok((loaded, time_check))
     }
 }

@@ -49,7 +49,7 @@ impl Files {
     }
 
     pub(super) fn load(&self) -> ServerCertificate {
-        ServerCertificate::load(self.cert.clone(), self.key.clone(), false).unwrap()
+        ServerCertificate::from_files(self.cert.clone(), self.key.clone(), false).unwrap()
     }
 }
 
@@ -120,7 +120,7 @@ async fn reloaded_files_apply_to_the_next_handshake_and_invalid_ones_are_ignored
     let certificate = files.load();
     let server = start_with(Some(certificate.clone()), wide()).await;
     let mut open = connect(&server, &old, &[]).await.unwrap();
-    assert_eq!(certificate.reload(), Ok(false));
+    assert!(!certificate.reload_files().unwrap());
 
     let expires = certificate.expires();
     let no_pair = || {
@@ -136,14 +136,14 @@ async fn reloaded_files_apply_to_the_next_handshake_and_invalid_ones_are_ignored
     ];
     for (why, spoil) in cases {
         spoil();
-        let refused = certificate.reload().unwrap_err();
+        let refused = certificate.reload_files().unwrap_err().to_string();
         assert!(refused.to_lowercase().contains(why), "{why}: {refused}");
         assert_eq!(certificate.expires(), expires, "{why}");
         connect(&server, &old, &[]).await.expect(why);
     }
 
     let new = files.write(2101);
-    assert_eq!(certificate.reload(), Ok(true));
+    assert!(certificate.reload_files().unwrap());
     assert!(certificate.expires() > expires);
     connect(&server, &new, &[]).await.unwrap();
     assert!(connect(&server, &old, &[]).await.is_err());
