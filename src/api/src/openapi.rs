@@ -32,6 +32,10 @@ use crate::shapes::watch::WatchHello;
         (name = "providers", description = "Identity providers, and signing in through them"),
         (name = "organizations", description = "Tenants"),
         (name = "formations", description = "Meshes, one per formation"),
+        (name = "enrollment", description = "Requests from devices to join a formation"),
+        (name = "certificates", description = "Device certificates and revocations"),
+        (name = "tokens", description = "Enrollment tokens"),
+        (name = "rules", description = "Admission rules for devices"),
         (name = "documents", description = "Documents shared within a mesh"),
         (name = "sinks", description = "Destinations for events"),
         (name = "jobs", description = "Long-running operations and their progress"),
@@ -121,6 +125,11 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
         parameters.extend(own);
     }
     let number = || json!({ "type": "integer", "format": "int64", "minimum": 0 });
+    let content = operation.get("responses").map(|responses| &responses["200"]["content"]);
+    if content.is_some_and(|content| content["text/event-stream"].is_object()) {
+        let text = "The ID of the last message received; the stream resumes after it";
+        parameters.push(parameter("header", "Last-Event-ID", text, number()));
+    }
     let reads = method == "get";
     if !public && path != "/openapi.json" {
         let min_index =
