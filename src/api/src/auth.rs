@@ -13,7 +13,7 @@ use reqwest::Url;
 
 use super::bearer::{access_token, bearer, bearer_of};
 use super::origin::Origin;
-use super::request::asked_consistency;
+use super::request::requested_consistency;
 use super::{Api, cookie};
 
 /// Routes that are read without a quorum even if the request does not specify a stale read.
@@ -158,7 +158,7 @@ async fn look_up(
 }
 
 fn consistency(route: &str, request: &Parts) -> Consistency {
-    let asked = asked_consistency(request);
+    let asked = requested_consistency(request);
     let stale = request.method.is_safe() && (asked.stale || LOCAL.contains(&route));
     Consistency { stale, max_staleness: None, ..asked }
 }

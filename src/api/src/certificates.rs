@@ -1,23 +1,25 @@
 //! Routes for listing, issuing and revoking device certificates.
 
 use axum::extract::State;
-use axum::http::HeaderMap;
+use peat_gateway_api_types::query::{ExpiringQuery, PageQuery};
 use peat_gateway_control::enrollment::certificates::{NewCertificate, Revoking};
 use peat_gateway_control::{Error, Kind};
-use serde::Deserialize;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{
-    Body, Ids, OptionalBody, PageQuery, Parameters, QueryPairs, ReadRequest, WriteRequest,
-    cursor_after,
-};
+use super::paging::{Paging, cursor_after};
+use super::request::{Body, Ids, OptionalBody, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::certificates::{
     CertificateBody, CertificateView, RegistrationBody, RevocationBody, RevocationView,
     RevokedView, Rights, encoded, public_key,
 };
+
+/// The characters that are percent-encoded in a path segment: all but the unreserved ones. (RFC 3986 §2.3)
+const ENCODED_IN_SEGMENTS: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -28,42 +30,21 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(list_revocations))
 }
 
-/// Filters and pagination for a certificate listing.
-#[derive(Debug, Deserialize, utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct CertificatesQuery {
-    /// The maximum number of items on a page: 1 to 1000.
-    #[param(default = 100, minimum = 1, maximum = 1000)]
-    limit: usize,
-    /// The opaque position at which the page begins, from the previous page's `Link` header.
-    cursor: Option<String>,
-    /// Only valid certificates that expire within this many ms, soonest first. The response is a
-    /// single page, and `cursor` is ignored.
-    expiring_within_ms: Option<u64>,
-}
-
-impl Parameters for CertificatesQuery {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
-        let expiring_within_ms = pairs.number("expiring_within_ms")?;
-        let PageQuery { limit, cursor } = PageQuery::take(pairs, headers)?;
-        Ok(Self { limit, cursor, expiring_within_ms })
-    }
-}
-
 /// Lists a formation's certificates by node ID. Expired and revoked certificates are listed for 30 days.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/certificates",
     tag = "certificates",
-    params(CertificatesQuery),
+    params(PageQuery, ExpiringQuery),
     responses((status = 200, body = [CertificateView]))
 )]
 async fn list_certificates(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<CertificatesQuery>,
+    ask: ReadRequest<(PageQuery, ExpiringQuery)>,
 ) -> HandlerResult<Vec<CertificateView>> {
-    let CertificatesQuery { limit, cursor, expiring_within_ms } = ask.parameters;
+    let (page, ExpiringQuery { expiring_within_ms }) = ask.parameters;
+    let Paging { limit, cursor } = page.try_into()?;
     let service = &api.service;
     if let Some(within_ms) = expiring_within_ms {
         let reply = service.expiring_certificates(&ask.call, &org, &app, within_ms, limit).await?;
@@ -140,8 +121,9 @@ fn created(
     app: &str,
     shown: ApiResponse<CertificateView>,
 ) -> ApiResponse<CertificateView> {
-    let node = shown.value().map(|view| view.peer_id.clone()).unwrap_or_default();
-    // A node ID that would need escaping is omitted from the location; the client already knows the ID.
+    let node = shown.value().map(|view| view.peer_id.as_str()).unwrap_or_default();
+    // Unlike the other IDs, a node ID may contain spaces, slashes and non-ASCII characters.
+    let node = utf8_percent_encode(node, ENCODED_IN_SEGMENTS).to_string();
     shown.created(&format!("/orgs/{org}/formations/{app}/certificates/{node}"))
 }
 
@@ -199,7 +181,7 @@ async fn list_revocations(
     Ids((org, app)): Ids<(String, String)>,
     ask: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<RevocationView>> {
-    let PageQuery { limit, cursor } = ask.parameters;
+    let Paging { limit, cursor } = ask.parameters.try_into()?;
     let service = &api.service;
     let reply = service.revocations(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;

@@ -3,6 +3,7 @@
 use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
+use peat_gateway_api_types::query::PageQuery;
 use peat_gateway_control::enrollment::Admission;
 use peat_gateway_control::enrollment::certificates::Renewal;
 use peat_gateway_control::enrollment::proof::Proof;
@@ -14,8 +15,9 @@ use utoipa_axum::routes;
 use super::Api;
 use super::applicant::applicant;
 use super::client_certificate::ClientChain;
+use super::paging::{Paging, cursor_after};
 use super::problem::Failure;
-use super::request::{Body, Ids, OptionalBody, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use super::request::{Body, Ids, OptionalBody, ReadRequest, WriteRequest};
 use super::request_context::RequestContext;
 use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::applicant::{EnrollBody, signature};
@@ -130,7 +132,7 @@ async fn list_enrollment_requests(
     Ids((org, app)): Ids<(String, String)>,
     ask: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<EnrollmentRequestView>> {
-    let PageQuery { limit, cursor } = ask.parameters;
+    let Paging { limit, cursor } = ask.parameters.try_into()?;
     let service = &api.service;
     let reply =
         service.enrollment_requests(&ask.call, &org, &app, cursor.as_deref(), limit).await?;

@@ -1,6 +1,7 @@
 //! Routes for formations. Each formation is one mesh.
 
 use axum::extract::State;
+use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
 use peat_gateway_control::formations::{
     EnrollmentChanges, FormationChanges, NewFormation, SharedKey,
 };
@@ -11,8 +12,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::deletion::{Deletion, DryRun, delete};
-use super::request::{Body, Empty, Ids, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use super::deletion::{Deletion, delete};
+use super::paging::{Paging, cursor_after};
+use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::formations::{CredentialsView, FormationBody, FormationPatch, FormationView};
 
@@ -44,7 +46,7 @@ async fn list_formations(
     Ids(org): Ids<String>,
     ask: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<FormationView>> {
-    let PageQuery { limit, cursor } = ask.parameters;
+    let Paging { limit, cursor } = ask.parameters.try_into()?;
     let reply = api.service.formations(&ask.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
@@ -137,7 +139,7 @@ async fn update_formation(
     delete,
     path = "/orgs/{org_id}/formations/{app_id}",
     tag = "formations",
-    params(DryRun),
+    params(DryRunQuery),
     responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
 )]
 async fn delete_formation(

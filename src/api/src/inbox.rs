@@ -1,20 +1,20 @@
 //! Routes that list, count, and batch-approve or deny pending devices across formations.
 
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{StatusCode, Uri};
 use futures_util::{StreamExt, stream};
-use peat_gateway_control::enrollment::inbox::{InboxCounts, PlacedRequest, RequestState};
+use peat_gateway_api_types::query::{EnrollmentStateQuery, PageQuery, ScopeQuery};
+use peat_gateway_control::enrollment::inbox::{InboxCounts, PlacedRequest};
 use peat_gateway_control::reach::{Bookmark, Reach};
 use peat_gateway_control::{Call, Error, Operation, Reply};
 use sha2::{Digest, Sha256};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::request::{
-    Body, Empty, Ids, PageQuery, Parameters, QueryPairs, ReadRequest, WriteRequest,
-};
+use super::paging::Paging;
+use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use super::scope::{ScopeQuery, paged, word};
+use super::scope::{paged, reach};
 use super::{Api, problem};
 use crate::shapes::enrollment::EnrollmentRequestView;
 use crate::shapes::inbox::{
@@ -35,38 +35,24 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(reopen_enrollment))
 }
 
-/// Filters enrollment requests by state.
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct StateQuery {
-    /// Only requests in this state.
-    #[param(inline)]
-    state: Option<RequestState>,
-}
-
-impl Parameters for StateQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        Ok(Self { state: pairs.take("state").map(|text| word("state", &text)).transpose()? })
-    }
-}
-
 /// Lists the pending and denied devices in all formations that the caller can read.
 #[utoipa::path(
     get,
     path = "/enrollments",
     tag = "enrollment",
-    params(ScopeQuery, StateQuery, PageQuery),
+    params(ScopeQuery, EnrollmentStateQuery, PageQuery),
     responses((status = 200, body = [InboxEntry]))
 )]
 async fn list_all_enrollments(
     State(api): State<Api>,
     uri: Uri,
-    ask: ReadRequest<(ScopeQuery, StateQuery, PageQuery)>,
+    ask: ReadRequest<(ScopeQuery, EnrollmentStateQuery, PageQuery)>,
 ) -> HandlerResult<Vec<InboxEntry>> {
-    let (reach, StateQuery { state }, page) = ask.parameters;
+    let (scope, EnrollmentStateQuery { state }, page) = ask.parameters;
+    let page = Paging::try_from(page)?;
     let reply = api
         .service
-        .inbox(&ask.call, reach.into(), state, Bookmark::read(page.cursor.as_deref()), page.limit)
+        .inbox(&ask.call, reach(scope), state, Bookmark::read(page.cursor.as_deref()), page.limit)
         .await?;
     let key = |(org, app, last): &PlacedRequest| Bookmark::write(org, app, &last.subject);
     Ok(paged(&uri, reply, key, InboxEntry::from))
@@ -85,7 +71,7 @@ async fn count_enrollments(
     ask: ReadRequest<ScopeQuery>,
 ) -> HandlerResult<InboxCounts> {
     Ok(ApiResponse::of(
-        api.service.inbox_counts(&ask.call, ask.parameters.into()).await?,
+        api.service.inbox_counts(&ask.call, reach(ask.parameters)).await?,
         |counts| counts,
     ))
 }

@@ -1,14 +1,13 @@
 //! Jobs: redrives, rewraps, verifications and backups.
 
 use axum::extract::State;
-use axum::http::HeaderMap;
-use peat_gateway_control::Error;
+use peat_gateway_api_types::query::JobsQuery;
 use peat_gateway_control::jobs::JobView;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Body, Empty, Ids, Parameters, QueryPairs, ReadRequest, WriteRequest};
+use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::jobs::JobBody;
 
@@ -19,24 +18,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(cancel_job))
 }
 
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct OwnerQuery {
-    /// The organization whose jobs are listed. Default: the cluster's own jobs.
-    org_id: Option<String>,
-}
-
-impl Parameters for OwnerQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        Ok(Self { org_id: pairs.take("org_id") })
-    }
-}
-
 /// Lists the last 50 jobs of an organization or of the cluster, newest first.
-#[utoipa::path(get, path = "/jobs", tag = "jobs", params(OwnerQuery), responses((status = 200, body = [JobView])))]
+#[utoipa::path(get, path = "/jobs", tag = "jobs", params(JobsQuery), responses((status = 200, body = [JobView])))]
 async fn list_jobs(
     State(api): State<Api>,
-    ask: ReadRequest<OwnerQuery>,
+    ask: ReadRequest<JobsQuery>,
 ) -> HandlerResult<Vec<JobView>> {
     Ok(ApiResponse::of(
         api.service.jobs(&ask.call, ask.parameters.org_id.as_deref()).await?,

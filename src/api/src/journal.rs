@@ -8,9 +8,8 @@ use axum::http::HeaderMap;
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
-use peat_gateway_control::Error;
+use peat_gateway_api_types::query::{JournalQuery, JournalStreamQuery};
 use peat_gateway_control::journal::{Event, Followed, Follower};
-use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
@@ -19,8 +18,9 @@ use utoipa_axum::routes;
 
 use super::Api;
 use super::layers::INDEX;
+use super::paging::page_limit;
 use super::problem::Failure;
-use super::request::{Ids, Parameters, QueryPairs, ReadRequest, invalid_parameter, limit};
+use super::request::{Ids, ReadRequest, last_event_id};
 use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::journal::EventView;
 
@@ -29,49 +29,6 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(get_journal)).routes(routes!(follow_journal))
-}
-
-/// Selects a page of the journal.
-#[derive(Deserialize, utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-pub(super) struct JournalQuery {
-    /// Only events after this sequence number.
-    #[param(default = 0)]
-    after: u64,
-    /// The page size: 1 to 1000 events. A page of large events may contain fewer.
-    #[param(default = 100, minimum = 1, maximum = 1000)]
-    limit: usize,
-}
-
-impl Parameters for JournalQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        let after = pairs.number("after")?.unwrap_or_default();
-        Ok(Self { after, limit: limit(pairs)? })
-    }
-}
-
-/// The start position of a live stream.
-#[derive(Deserialize, utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-pub(super) struct StreamQuery {
-    /// Streams the events after this sequence number. Default: only new events. The `Last-Event-ID`
-    /// header, which browsers send when they reconnect, takes precedence.
-    after: Option<u64>,
-}
-
-impl Parameters for StreamQuery {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
-        let after = pairs.number("after")?;
-        let last = match headers.get("last-event-id") {
-            Some(last) => {
-                let number = last.to_str().ok().and_then(|last| last.parse().ok());
-                let malformed = || invalid_parameter("Last-Event-ID", "is not a sequence number");
-                Some(number.ok_or_else(malformed)?)
-            }
-            None => None,
-        };
-        Ok(Self { after: last.or(after) })
-    }
 }
 
 /// Lists events in sequence order. Events that every enabled sink has acknowledged may have been trimmed.
@@ -88,6 +45,7 @@ async fn get_journal(
     ask: ReadRequest<JournalQuery>,
 ) -> HandlerResult<Vec<EventView>> {
     let JournalQuery { after, limit } = ask.parameters;
+    let (after, limit) = (after.unwrap_or_default(), page_limit(limit)?);
     let reply = api.service.journal(&ask.call, &org, after, limit).await?;
     let head = reply.value.head;
     let last = reply.value.events.last().map(|event| event.sequence);
@@ -104,16 +62,18 @@ async fn get_journal(
     get,
     path = "/orgs/{org_id}/journal/stream",
     tag = "journal",
-    params(StreamQuery),
+    params(JournalStreamQuery),
     responses((status = 200, body = String, content_type = "text/event-stream"))
 )]
 async fn follow_journal(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<StreamQuery>,
+    headers: HeaderMap,
+    ask: ReadRequest<JournalStreamQuery>,
 ) -> Result<Response, Failure> {
+    let after = last_event_id(&headers, "a sequence number")?.or(ask.parameters.after);
     let place = api.service.capacity().streams.take()?;
-    let reply = api.service.follow_journal(&ask.call, &org, ask.parameters.after).await?;
+    let reply = api.service.follow_journal(&ask.call, &org, after).await?;
     let live =
         JournalStream { follower: reply.value, shutdown: api.shutdown.clone(), _place: place };
     let messages = stream::unfold(live, JournalStream::next).flat_map(stream::iter);

@@ -9,10 +9,12 @@
 //! * [`auth`]: authentication. * [`origin`]: the client address, and whether the transport is secure.
 //! * [`problem`]: errors as RFC 9457 documents.
 //! * [`request`], [`response`]: request parsing and response building shared by all routes.
+//! * [`query`]: query parameters. * [`paging`]: page sizes and cursors.
 //! * [`connections`]: accepting, serving and draining connections. * [`tls`]: the server certificate.
 //! * [`layers`]: the middleware around every request.
 //! * [`openapi`]: the document at `/openapi.json`, also in `docs/reference/openapi.json`.
-//! * One file of routes per resource. Their request and response types are in `crate::shapes`.
+//! * One file of routes per resource. Their request and response types are in [`peat_gateway_api_types`].
+//! * [`convert`]: conversions between those types and the server's own.
 
 mod access;
 mod applicant;
@@ -22,7 +24,9 @@ mod bearer;
 mod certificates;
 mod client_certificate;
 mod cluster;
+mod compat;
 mod connections;
+mod convert;
 mod cookie;
 mod deletion;
 mod disconnections;
@@ -44,17 +48,18 @@ mod organizations;
 mod origin;
 mod overview;
 mod page;
+mod paging;
 mod presence;
 mod problem;
 mod providers;
 mod proxies;
+mod query;
 mod request;
 mod request_context;
 mod response;
 mod rules;
 mod scope;
 mod security_headers;
-mod shapes;
 mod sinks;
 mod snapshot;
 mod storage_metrics;
@@ -86,7 +91,7 @@ use peat_gateway_control::audit::accesses;
 use peat_gateway_control::notices::Notices;
 use peat_gateway_control::{Service, refusals};
 pub use proxies::TrustedProxies;
-pub use tls::ServerCertificate;
+pub use tls::{CertificateError, ServerCertificate};
 
 use connections::Limits;
 use metrics::Metrics;

@@ -1,14 +1,16 @@
 //! Routes for creating, reading, updating and deleting organizations.
 
 use axum::extract::State;
+use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
 use peat_gateway_control::removal::{Part, Removal};
 use peat_gateway_state::record::Organization;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::deletion::{Deletion, DryRun, delete};
-use super::request::{Body, Ids, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use super::deletion::{Deletion, delete};
+use super::paging::{Paging, cursor_after};
+use super::request::{Body, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::organizations::{NewOrganization, OrganizationPatch, OrganizationView};
 
@@ -37,7 +39,7 @@ async fn list_organizations(
     State(api): State<Api>,
     ask: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<OrganizationView>> {
-    let PageQuery { limit, cursor } = ask.parameters;
+    let Paging { limit, cursor } = ask.parameters.try_into()?;
     let reply = api.service.organizations(&ask.call, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next =
@@ -108,7 +110,7 @@ async fn update_organization(
     delete,
     path = "/orgs/{org_id}",
     tag = "organizations",
-    params(DryRun),
+    params(DryRunQuery),
     responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
 )]
 async fn delete_organization(

@@ -1,8 +1,8 @@
 //! Routes for search, event flow, completeness and quota usage.
 
 use axum::extract::State;
-use axum::http::{HeaderMap, Uri};
-use peat_gateway_control::Error;
+use axum::http::Uri;
+use peat_gateway_api_types::query::{FlowQuery, PageQuery, ScopeQuery, SearchQuery};
 use peat_gateway_control::completeness::FormationCompleteness;
 use peat_gateway_control::flow::FlowSeries;
 use peat_gateway_control::reach::Reach;
@@ -12,9 +12,10 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Ids, PageQuery, Parameters, QueryPairs, ReadRequest};
+use super::paging::Paging;
+use super::request::{Ids, ReadRequest};
 use super::response::{ApiResponse, HandlerResult};
-use super::scope::{ScopeQuery, paged};
+use super::scope::{paged, reach};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -22,20 +23,6 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_flow))
         .routes(routes!(list_completeness))
         .routes(routes!(get_usage))
-}
-
-/// The search query.
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct SearchQuery {
-    /// A prefix of an ID or a name, or at least 8 digits of a device's key.
-    q: Option<String>,
-}
-
-impl Parameters for SearchQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        Ok(Self { q: pairs.take("q") })
-    }
 }
 
 /// Searches by ID, name or key. Returns at most 20 hits that the caller can read, exact matches
@@ -51,23 +38,6 @@ async fn search(
     ))
 }
 
-/// Filters for the event flow.
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct FlowQuery {
-    /// Only the flow of this organization.
-    org_id: Option<String>,
-    /// Only data points at or after this Unix time in ms.
-    since: Option<u64>,
-}
-
-impl Parameters for (FlowQuery, PageQuery) {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
-        let flow = FlowQuery { org_id: pairs.take("org_id"), since: pairs.number("since")? };
-        Ok((flow, PageQuery::take(pairs, headers)?))
-    }
-}
-
 /// Returns journal heads and sink cursors for the last 15 minutes, or since this node started.
 #[utoipa::path(
     get,
@@ -81,10 +51,11 @@ async fn get_flow(
     uri: Uri,
     ask: ReadRequest<(FlowQuery, PageQuery)>,
 ) -> HandlerResult<Vec<FlowSeries>> {
-    let (FlowQuery { org_id, since }, PageQuery { limit, cursor }) = ask.parameters;
-    let reach = Reach { org: org_id, app: None };
+    let (FlowQuery { org_id, since }, page) = ask.parameters;
+    let Paging { limit, cursor } = page.try_into()?;
+    let scope = Reach { org: org_id, app: None };
     let reply =
-        api.service.flow(&ask.call, reach, since.unwrap_or(0), cursor.as_deref(), limit).await?;
+        api.service.flow(&ask.call, scope, since.unwrap_or(0), cursor.as_deref(), limit).await?;
     Ok(paged(&uri, reply, |series| series.org_id.clone(), |series| series))
 }
 
@@ -102,8 +73,9 @@ async fn list_completeness(
     uri: Uri,
     ask: ReadRequest<(ScopeQuery, PageQuery)>,
 ) -> HandlerResult<Vec<FormationCompleteness>> {
-    let (reach, PageQuery { limit, cursor }) = ask.parameters;
-    let reply = api.service.completeness(&ask.call, reach.into(), cursor.as_deref(), limit).await?;
+    let (scope, page) = ask.parameters;
+    let Paging { limit, cursor } = page.try_into()?;
+    let reply = api.service.completeness(&ask.call, reach(scope), cursor.as_deref(), limit).await?;
     Ok(paged(&uri, reply, |one| format!("{}/{}", one.org_id, one.app_id), |one| one))
 }
 

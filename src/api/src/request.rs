@@ -1,7 +1,5 @@
 //! Request parsing shared by all routes: path IDs, query parameters, bodies and preconditions.
 
-use std::collections::BTreeMap;
-use std::str::FromStr;
 use std::time::Duration;
 
 use axum::Json;
@@ -9,29 +7,29 @@ use axum::body::Bytes;
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{FromRequest, FromRequestParts, Path, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, Uri, header};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use axum::http::{HeaderMap, HeaderName, header};
 use http_body_util::LengthLimitError;
+use peat_gateway_api_types::query::{ConsistencyQuery, MinIndexQuery, ReadConsistency};
 use peat_gateway_cluster::Consistency;
-use peat_gateway_control::limits::{BODY_BYTES_MAX, PAGE_LIMIT_DEFAULT, PAGE_LIMIT_MAX};
+use peat_gateway_control::limits::BODY_BYTES_MAX;
 use peat_gateway_control::{Call, Error, Kind};
 use peat_gateway_state::command::{IDEMPOTENCY_KEY_BYTES_MAX, Idempotency};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::REASON_BYTES_MAX;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
-use utoipa::IntoParams;
 
 use super::Api;
 use super::problem::Failure;
+use super::query::{QueryString, invalid_parameter};
 use super::request_context::RequestContext;
 
 /// The header with the minimum log index that a request requires.
 const MIN_INDEX: HeaderName = HeaderName::from_static("x-peat-min-index");
 /// The idempotency key header.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+/// The header with which a client resumes a stream of server-sent events.
+const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 /// IDs from the path.
 pub(super) struct Ids<T>(pub(super) T);
@@ -48,19 +46,21 @@ impl<T: DeserializeOwned + Send> FromRequestParts<Api> for Ids<T> {
 }
 
 /// A read request: the caller, the required consistency, and the route's own parameters.
+///
+/// `P` is `()`, a group of query parameters, or a tuple of groups.
 pub(super) struct ReadRequest<P> {
     pub(super) call: Call,
     pub(super) parameters: P,
 }
 
-impl<P: Parameters> FromRequestParts<Api> for ReadRequest<P> {
+impl<P: DeserializeOwned> FromRequestParts<Api> for ReadRequest<P> {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, _: &Api) -> Result<Self, Failure> {
-        let mut pairs = QueryPairs::of(&parts.uri)?;
-        let consistency = consistency(&mut pairs, &parts.headers)?;
-        let parameters = P::take(&mut pairs, &parts.headers)?;
-        pairs.finish()?;
+        let mut query = QueryString::new(&parts.uri)?;
+        let consistency = consistency(&mut query, &parts.headers)?;
+        let parameters = query.parse()?;
+        query.finish()?;
         Ok(Self { call: call(parts, consistency, None), parameters })
     }
 }
@@ -86,17 +86,17 @@ impl<B: FromBody> FromRequest<Api> for WriteRequest<B> {
     }
 }
 
-impl<B: FromBody, P: Parameters> FromRequest<Api> for WriteRequestWithQuery<B, P> {
+impl<B: FromBody, P: DeserializeOwned> FromRequest<Api> for WriteRequestWithQuery<B, P> {
     type Rejection = Failure;
 
     async fn from_request(request: Request, _: &Api) -> Result<Self, Failure> {
         let (mut parts, body) = request.into_parts();
         let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|error| Failure(unreadable(&error)))?;
-        let mut pairs = QueryPairs::of(&parts.uri)?;
-        let min_index = min_index(&mut pairs, &parts.headers)?;
-        let parameters = P::take(&mut pairs, &parts.headers)?;
-        pairs.finish()?;
+        let mut query = QueryString::new(&parts.uri)?;
+        let min_index = min_index(&mut query, &parts.headers)?;
+        let parameters = query.parse()?;
+        query.finish()?;
         let expected_revision = if_match(&parts.headers)?;
         let idempotency = idempotency(&parts, &bytes)?;
         let body = B::read(&parts.headers, &bytes)?;
@@ -292,162 +292,48 @@ fn idempotency(parts: &Parts, body: &[u8]) -> Result<Option<Idempotency>, Error>
     Ok(Some(Idempotency { key: key.to_owned(), request_digest }))
 }
 
-/// The query parameters. Duplicate and unknown parameters are rejected.
-#[derive(Default)]
-pub(super) struct QueryPairs(BTreeMap<String, String>);
-
-impl QueryPairs {
-    /// Whether a parameter is present and has not been taken yet.
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name)
-    }
-
-    fn of(uri: &Uri) -> Result<Self, Error> {
-        let mut kept = BTreeMap::new();
-        for (name, value) in form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()) {
-            if kept.contains_key(&*name) {
-                return Err(invalid_parameter(&name, "was specified twice"));
-            }
-            kept.insert(name.into_owned(), value.into_owned());
-        }
-        Ok(Self(kept))
-    }
-
-    /// Takes a parameter.
-    pub(super) fn take(&mut self, name: &str) -> Option<String> {
-        self.0.remove(name)
-    }
-
-    /// Takes a number.
-    pub(super) fn number<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, Error> {
-        let Some(text) = self.take(name) else {
-            return Ok(None);
-        };
-        text.parse()
-            .map(Some)
-            .map_err(|_| invalid_parameter(name, "is not a number in the valid range"))
-    }
-
-    fn finish(self) -> Result<(), Error> {
-        match self.0.keys().next() {
-            Some(name) => Err(invalid_parameter(name, "is not supported by this endpoint")),
-            None => Ok(()),
-        }
-    }
-}
-
-pub(super) fn invalid_parameter(name: &str, why: &str) -> Error {
-    let name = name.get(..name.floor_char_boundary(64)).unwrap_or_default();
-    Error::new(Kind::Invalid, "invalid_query", format!("the query parameter '{name}' {why}"))
-}
-
 /// Returns the consistency that the request specifies, before a handler has validated the query.
-pub(super) fn asked_consistency(parts: &Parts) -> Consistency {
-    consistency(&mut QueryPairs::of(&parts.uri).unwrap_or_default(), &parts.headers)
+pub(super) fn requested_consistency(parts: &Parts) -> Consistency {
+    consistency(&mut QueryString::new(&parts.uri).unwrap_or_default(), &parts.headers)
         .unwrap_or_default()
 }
 
-fn consistency(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Consistency, Error> {
-    Ok(Consistency { min_index: min_index(pairs, headers)?, ..staleness(pairs)? })
-}
-
-fn min_index(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<u64, Error> {
-    let from_query: Option<u64> = pairs.number("min_index")?;
-    let from_header = match headers.get(MIN_INDEX) {
-        Some(value) => {
-            let number = value.to_str().ok().and_then(|text| text.parse::<u64>().ok());
-            Some(number.ok_or_else(|| {
-                let detail = "the x-peat-min-index header is not a number";
-                Error::new(Kind::Invalid, "invalid_min_index", detail)
-            })?)
-        }
-        None => None,
-    };
-    Ok(from_query.max(from_header).unwrap_or_default())
-}
-
-fn staleness(pairs: &mut QueryPairs) -> Result<Consistency, Error> {
-    let max_staleness_ms: Option<u64> = pairs.number("max_staleness_ms")?;
-    let stale = match pairs.take("consistency").as_deref() {
-        None | Some("linearizable") => false,
-        Some("stale") => true,
-        Some(_) => {
-            return Err(invalid_parameter("consistency", "must be 'linearizable' or 'stale'"));
-        }
-    };
+fn consistency(query: &mut QueryString<'_>, headers: &HeaderMap) -> Result<Consistency, Error> {
+    let min_index = min_index(query, headers)?;
+    let ConsistencyQuery { consistency, max_staleness_ms } = query.parse()?;
+    let stale = consistency == Some(ReadConsistency::Stale);
     if max_staleness_ms.is_some() && !stale {
         return Err(invalid_parameter("max_staleness_ms", "requires consistency=stale"));
     }
-    let max_staleness = max_staleness_ms.map(Duration::from_millis);
-    Ok(Consistency { stale, max_staleness, min_index: 0 })
+    Ok(Consistency { stale, max_staleness: max_staleness_ms.map(Duration::from_millis), min_index })
 }
 
-/// A route's own query parameters.
-pub(super) trait Parameters: Sized {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error>;
+fn min_index(query: &mut QueryString<'_>, headers: &HeaderMap) -> Result<u64, Error> {
+    let MinIndexQuery { min_index: from_query } = query.parse()?;
+    let from_header = number_header(headers, &MIN_INDEX, || {
+        Error::new(
+            Kind::Invalid,
+            "invalid_min_index",
+            "the x-peat-min-index header is not a number",
+        )
+    })?;
+    Ok(from_query.max(from_header).unwrap_or_default())
 }
 
-impl<A: Parameters, B: Parameters> Parameters for (A, B) {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
-        Ok((A::take(pairs, headers)?, B::take(pairs, headers)?))
-    }
+/// Parses `Last-Event-ID`. `meaning` describes the stream's message IDs, such as "a log index".
+pub(super) fn last_event_id(headers: &HeaderMap, meaning: &str) -> Result<Option<u64>, Error> {
+    number_header(headers, &LAST_EVENT_ID, || {
+        // The header overrides the `after` parameter, and shares its error code.
+        let detail = format!("the Last-Event-ID header is not {meaning}");
+        Error::new(Kind::Invalid, "invalid_query", detail)
+    })
 }
 
-impl Parameters for () {
-    fn take(_: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        Ok(())
-    }
-}
-
-/// Pagination parameters for a listing.
-#[derive(Debug, Deserialize, IntoParams)]
-#[into_params(parameter_in = Query)]
-pub(super) struct PageQuery {
-    /// The maximum number of items on a page: 1 to 1000.
-    #[param(default = 100, minimum = 1, maximum = 1000)]
-    pub(super) limit: usize,
-    /// The opaque position at which the page begins, from the previous page's `Link` header.
-    pub(super) cursor: Option<String>,
-}
-
-impl Parameters for PageQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        let cursor = match pairs.take("cursor") {
-            Some(opaque) => Some(
-                URL_SAFE_NO_PAD
-                    .decode(opaque)
-                    .ok()
-                    .and_then(|bytes| String::from_utf8(bytes).ok())
-                    .ok_or_else(|| {
-                        invalid_parameter("cursor", "is not a cursor from a Link header")
-                    })?,
-            ),
-            None => None,
-        };
-        Ok(Self { limit: limit(pairs)?, cursor })
-    }
-}
-
-/// Takes the page size.
-pub(super) fn limit(pairs: &mut QueryPairs) -> Result<usize, Error> {
-    let limit = pairs.number("limit")?.unwrap_or(PAGE_LIMIT_DEFAULT);
-    if (1..=PAGE_LIMIT_MAX).contains(&limit) {
-        return Ok(limit);
-    }
-    Err(invalid_parameter("limit", &format!("must be 1 to {PAGE_LIMIT_MAX}")))
-}
-
-/// Returns the URL of the next page: the same request with a different position.
-pub(super) fn continued(uri: &Uri, position: &str, value: impl ToString) -> String {
-    let asked = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-    let mut query = form_urlencoded::Serializer::new(String::new());
-    // Clients add the consistency parameters to each request, and duplicate parameters are rejected.
-    let own = [position, "min_index", "consistency", "max_staleness_ms"];
-    query.extend_pairs(asked.filter(|(name, _)| !own.contains(&&**name)));
-    format!("{}?{}", uri.path(), query.append_pair(position, &value.to_string()).finish())
-}
-
-/// Encodes the cursor for the page that follows an entry.
-pub(super) fn cursor_after(key: &str) -> String {
-    URL_SAFE_NO_PAD.encode(key)
+fn number_header(
+    headers: &HeaderMap,
+    name: &HeaderName,
+    malformed: impl FnOnce() -> Error,
+) -> Result<Option<u64>, Error> {
+    let Some(value) = headers.get(name) else { return Ok(None) };
+    value.to_str().ok().and_then(|text| text.parse().ok()).map(Some).ok_or_else(malformed)
 }

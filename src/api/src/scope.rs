@@ -1,47 +1,16 @@
 //! The scope filter and pagination links shared by listings that span organizations and formations.
 
-use axum::http::{HeaderMap, Uri};
+use axum::http::Uri;
+use peat_gateway_api_types::query::ScopeQuery;
 use peat_gateway_control::reach::Reach;
-use peat_gateway_control::{Error, Page, Reply};
-use serde::de::DeserializeOwned;
-use serde::de::value::{Error as WordError, StrDeserializer};
-use utoipa::IntoParams;
+use peat_gateway_control::{Page, Reply};
 
-use super::request::{Parameters, QueryPairs, cursor_after, invalid_parameter};
+use super::paging::cursor_after;
 use super::response::ApiResponse;
 
-/// Filters a listing by formation. Without a filter, it covers all formations that the caller can read.
-#[derive(IntoParams)]
-#[into_params(parameter_in = Query)]
-pub(super) struct ScopeQuery {
-    /// Only formations of this organization.
-    org_id: Option<String>,
-    /// Only formations with this ID.
-    app_id: Option<String>,
-}
-
-impl Parameters for ScopeQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        Ok(Self { org_id: pairs.take("org_id"), app_id: pairs.take("app_id") })
-    }
-}
-
-impl From<ScopeQuery> for Reach {
-    fn from(query: ScopeQuery) -> Self {
-        Self { org: query.org_id, app: query.app_id }
-    }
-}
-
-impl<A: Parameters, B: Parameters, C: Parameters> Parameters for (A, B, C) {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
-        Ok((A::take(pairs, headers)?, B::take(pairs, headers)?, C::take(pairs, headers)?))
-    }
-}
-
-/// Parses a parameter value as an enum variant. The error lists the valid variants.
-pub(super) fn word<T: DeserializeOwned>(name: &str, text: &str) -> Result<T, Error> {
-    T::deserialize(StrDeserializer::<WordError>::new(text.trim()))
-        .map_err(|error| invalid_parameter(name, &format!("has an {error}")))
+/// Returns the formations that a scope filter selects.
+pub(super) fn reach(scope: ScopeQuery) -> Reach {
+    Reach { org: scope.org_id, app: scope.app_id }
 }
 
 /// Builds the response for one page. Its link repeats the request with the cursor after the last item.

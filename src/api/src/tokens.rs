@@ -1,11 +1,13 @@
 //! Routes for enrollment tokens. A token's secret is returned only when the token is created.
 
 use axum::extract::State;
+use peat_gateway_api_types::query::PageQuery;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
-use super::request::{Body, Empty, Ids, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use super::paging::{Paging, cursor_after};
+use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use crate::shapes::tokens::{TokenBody, TokenView};
 
@@ -51,7 +53,7 @@ async fn list_tokens(
     Ids((org, app)): Ids<(String, String)>,
     ask: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<TokenView>> {
-    let PageQuery { limit, cursor } = ask.parameters;
+    let Paging { limit, cursor } = ask.parameters.try_into()?;
     let reply = api.service.tokens(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {

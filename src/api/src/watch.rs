@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
+use peat_gateway_api_types::query::{self, WatchQuery};
 use peat_gateway_control::reach::Reach;
 use peat_gateway_control::watch::{News, Topic};
 use peat_gateway_control::{Error, Reply};
@@ -20,8 +21,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::layers::INDEX;
 use super::problem::Failure;
-use super::request::{Parameters, QueryPairs, ReadRequest, invalid_parameter};
-use super::scope::word;
+use super::request::{ReadRequest, last_event_id};
 use crate::shapes::cluster::ClusterView;
 use crate::shapes::watch::WatchHello;
 
@@ -36,37 +36,6 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(watch))
 }
 
-/// Selects what to watch.
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct WatchQuery {
-    /// The topics to stream, separated by commas: `changed`, `flow` and `cluster`. Default: all.
-    #[param(value_type = Option<String>)]
-    topics: Vec<Topic>,
-    /// Only this organization's changes and flow.
-    org_id: Option<String>,
-    /// Streams changes after this log index. Default: only new changes. The `Last-Event-ID` header takes
-    /// precedence.
-    after: Option<u64>,
-}
-
-impl Parameters for WatchQuery {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
-        let topics = match pairs.take("topics") {
-            Some(list) => {
-                list.split(',').map(|topic| word("topics", topic)).collect::<Result<_, _>>()?
-            }
-            None => vec![Topic::Changed, Topic::Flow, Topic::Cluster],
-        };
-        let last = headers.get("last-event-id").map(|last| {
-            let index = last.to_str().ok().and_then(|last| last.parse().ok());
-            index.ok_or_else(|| invalid_parameter("Last-Event-ID", "is not a log index"))
-        });
-        let after = pairs.number("after")?;
-        Ok(Self { topics, org_id: pairs.take("org_id"), after: last.transpose()?.or(after) })
-    }
-}
-
 /// Streams notifications of changes that the caller can read. Does not require a quorum.
 ///
 /// The messages are `hello` (WatchHello), `changed` (a list of ChangedPath), `flow` (a Flow for each
@@ -79,9 +48,16 @@ impl Parameters for WatchQuery {
     params(WatchQuery),
     responses((status = 200, body = String, content_type = "text/event-stream"))
 )]
-async fn watch(State(api): State<Api>, ask: ReadRequest<WatchQuery>) -> Result<Response, Failure> {
-    let place = api.service.capacity().watchers.take()?;
+async fn watch(
+    State(api): State<Api>,
+    headers: HeaderMap,
+    ask: ReadRequest<WatchQuery>,
+) -> Result<Response, Failure> {
     let WatchQuery { topics, org_id, after } = ask.parameters;
+    let after = last_event_id(&headers, "a log index")?.or(after);
+    let topics = topics.map_or_else(|| query::Topic::ALL.to_vec(), |list| list.0);
+    let topics = topics.into_iter().map(topic).collect();
+    let place = api.service.capacity().watchers.take()?;
     let Reply { value: watcher, index } =
         api.service.watch(ask.call, Reach { org: org_id, app: None }, topics, after).await?;
     let hello = hello(&api, index).await?;
@@ -100,6 +76,14 @@ async fn watch(State(api): State<Api>, ask: ReadRequest<WatchQuery>) -> Result<R
     // Without this, nginx buffers messages until its buffer is full.
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
+}
+
+fn topic(topic: query::Topic) -> Topic {
+    match topic {
+        query::Topic::Changed => Topic::Changed,
+        query::Topic::Flow => Topic::Flow,
+        query::Topic::Cluster => Topic::Cluster,
+    }
 }
 
 async fn hello(api: &Api, index: u64) -> Result<WatchHello, Error> {

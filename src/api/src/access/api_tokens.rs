@@ -1,15 +1,15 @@
 //! Routes for API tokens. A secret is returned only when the token is created or rotated.
 
 use axum::extract::State;
+use peat_gateway_api_types::query::{OwnerQuery, PageQuery};
 use peat_gateway_control::Reply;
-use peat_gateway_control::access::Listing;
 use peat_gateway_control::access::api_tokens::{MadeApiToken, NewApiToken};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::listing::{self, OwnerQuery};
+use super::listing;
 use crate::Api;
-use crate::request::{Body, Empty, Ids, OptionalBody, PageQuery, ReadRequest, WriteRequest};
+use crate::request::{Body, Empty, Ids, OptionalBody, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::api_tokens::{ApiTokenBody, ApiTokenRotation, ApiTokenView};
 use crate::shapes::grants;
@@ -37,10 +37,12 @@ fn with_secret(reply: Reply<MadeApiToken>) -> ApiResponse<ApiTokenView> {
 )]
 async fn list_api_tokens(
     State(api): State<Api>,
-    ask: ReadRequest<Listing>,
+    ask: ReadRequest<(OwnerQuery, PageQuery)>,
 ) -> HandlerResult<Vec<ApiTokenView>> {
-    let reply = api.service.api_tokens(&ask.call, &ask.parameters).await?;
-    Ok(listing::page("/access/tokens", &ask.parameters, reply, |token| token.id.clone()))
+    let (owner, page) = ask.parameters;
+    let listing = listing::parse(owner, page)?;
+    let reply = api.service.api_tokens(&ask.call, &listing).await?;
+    Ok(listing::page("/access/tokens", &listing, reply, |token| token.id.clone()))
 }
 
 /// Creates an API token. The caller must have all permissions of the token's role.

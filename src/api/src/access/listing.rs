@@ -1,28 +1,17 @@
 //! The query parameters and pagination shared by all access control listings.
 
-use axum::http::HeaderMap;
+use peat_gateway_api_types::query::{OwnerQuery, PageQuery};
 use peat_gateway_control::access::Listing;
 use peat_gateway_control::{Error, Page, Reply};
 use peat_gateway_state::ids::ScopedId;
-use utoipa::IntoParams;
 
-use crate::request::{PageQuery, Parameters, QueryPairs, cursor_after};
+use crate::paging::{Paging, cursor_after};
 use crate::response::ApiResponse;
 
-/// Filters a listing by owner.
-#[derive(IntoParams)]
-#[into_params(parameter_in = Query)]
-pub(super) struct OwnerQuery {
-    /// Only records of this organization. Default: all that the caller can read.
-    org_id: Option<String>,
-}
-
-impl Parameters for Listing {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
-        let owner = OwnerQuery { org_id: pairs.take("org_id") };
-        let PageQuery { limit, cursor } = PageQuery::take(pairs, headers)?;
-        Ok(Self { org_id: owner.org_id, after: cursor, limit })
-    }
+/// Validates the query parameters of a listing.
+pub(super) fn parse(owner: OwnerQuery, page: PageQuery) -> Result<Listing, Error> {
+    let Paging { limit, cursor } = page.try_into()?;
+    Ok(Listing { org_id: owner.org_id, after: cursor, limit })
 }
 
 /// Builds the response for one page of the listing at `path`, with a link to the next page.

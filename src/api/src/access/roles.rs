@@ -2,15 +2,15 @@
 
 use axum::Json;
 use axum::extract::State;
-use peat_gateway_control::access::Listing;
+use peat_gateway_api_types::query::{OwnerQuery, PageQuery};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Grantee, Role, RoleBinding};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::listing::{self, OwnerQuery};
+use super::listing;
 use crate::Api;
-use crate::request::{Body, Empty, Ids, PageQuery, ReadRequest, WriteRequest};
+use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::grants::{self, invalid};
 use crate::shapes::roles::{
@@ -46,10 +46,12 @@ async fn list_roles(_: ReadRequest<()>) -> Json<Vec<RoleView>> {
 )]
 async fn list_bindings(
     State(api): State<Api>,
-    ask: ReadRequest<Listing>,
+    ask: ReadRequest<(OwnerQuery, PageQuery)>,
 ) -> HandlerResult<Vec<BindingView>> {
-    let reply = api.service.role_bindings(&ask.call, &ask.parameters).await?;
-    Ok(listing::page("/access/bindings", &ask.parameters, reply, RoleBinding::id))
+    let (owner, page) = ask.parameters;
+    let listing = listing::parse(owner, page)?;
+    let reply = api.service.role_bindings(&ask.call, &listing).await?;
+    Ok(listing::page("/access/bindings", &listing, reply, RoleBinding::id))
 }
 
 /// Grants a role to a user or a group. The caller must have all of the role's permissions.

@@ -3,20 +3,17 @@
 use axum::Extension;
 use axum::extract::State;
 use axum::http::HeaderMap;
+use peat_gateway_api_types::query::{MineQuery, OwnerQuery, PageQuery};
 use peat_gateway_cluster::Consistency;
-use peat_gateway_control::access::Listing;
-use peat_gateway_control::{Error, Reply};
+use peat_gateway_control::Reply;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::listing::{self, OwnerQuery};
+use super::listing;
 use crate::auth::BACKGROUND;
 use crate::bearer::bearer;
 use crate::origin::Origin;
-use crate::request::{
-    Empty, Ids, OptionalBody, PageQuery, Parameters, QueryPairs, ReadRequest, WriteRequest,
-    invalid_parameter,
-};
+use crate::request::{Empty, Ids, OptionalBody, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::sessions::{OpenSessionView, SessionView, SignOutBody};
 use crate::{Api, cookie};
@@ -26,22 +23,6 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_session, create_session, delete_session))
         .routes(routes!(list_sessions))
         .routes(routes!(end_session))
-}
-
-/// Whether to list only the caller's own sessions.
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct MineQuery {
-    /// Lists the caller's own sessions, which requires no role.
-    mine: Option<bool>,
-}
-
-impl Parameters for (MineQuery, Listing) {
-    fn take(pairs: &mut QueryPairs, headers: &HeaderMap) -> Result<Self, Error> {
-        let mine = pairs.take("mine").map(|text| text.parse()).transpose();
-        let mine = mine.map_err(|_| invalid_parameter("mine", "must be true or false"))?;
-        Ok((MineQuery { mine }, Listing::take(pairs, headers)?))
-    }
 }
 
 /// Returns the caller's identity and permissions.
@@ -111,9 +92,10 @@ async fn delete_session(
 )]
 async fn list_sessions(
     State(api): State<Api>,
-    ask: ReadRequest<(MineQuery, Listing)>,
+    ask: ReadRequest<(MineQuery, OwnerQuery, PageQuery)>,
 ) -> HandlerResult<Vec<OpenSessionView>> {
-    let (MineQuery { mine }, listing) = ask.parameters;
+    let (MineQuery { mine }, owner, page) = ask.parameters;
+    let listing = listing::parse(owner, page)?;
     let reply = match mine {
         Some(true) => api.service.own_sessions(&ask.call).await?,
         _ => api.service.sessions(&ask.call, &listing).await?,

@@ -4,11 +4,12 @@ use std::io;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, Uri, header};
+use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::audit::entry::{AuditEntryView, action_word, actions};
 use peat_gateway_api_types::audit::export::ExportFormat;
+use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_control::audit::search::{AuditPage, COUNTED_ENTRIES_MAX, Search};
 use peat_gateway_control::{Error, Reply};
@@ -21,10 +22,10 @@ use utoipa_axum::routes;
 use super::{ChainPath, action_names, for_both_chains};
 use crate::Api;
 use crate::layers::INDEX;
+use crate::paging::{next_page_url, page_limit};
 use crate::problem::Failure;
-use crate::request::{
-    Ids, Parameters, QueryPairs, ReadRequest, continued, invalid_parameter, limit,
-};
+use crate::query::invalid_parameter;
+use crate::request::{Ids, ReadRequest};
 use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::audit::AuditCountView;
 
@@ -35,85 +36,30 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_refused_devices))
 }
 
-/// Filters for the entries of an audit chain.
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct SearchQuery {
-    /// Only entries about this formation, including its certificates, tokens and documents.
-    app_id: Option<String>,
-    /// Only entries whose principal name contains this text (case-insensitive).
-    actor: Option<String>,
-    /// Only entries with one of these actions, separated by commas.
-    action: Option<String>,
-    /// Only entries about this target or a target below it, such as `certificate/acme/field`.
-    target: Option<String>,
-    /// Only entries with this result: `done`, an error code, or `refused` for all rejected requests.
-    result: Option<String>,
-    /// Only entries of the request with this `x-request-id`.
-    request_id: Option<String>,
-    /// Only entries whose target or details contain this text (case-insensitive), or the entry with
-    /// this hash.
-    text: Option<String>,
-    /// Only entries written at or after this Unix time in ms.
-    from: Option<u64>,
-    /// Only entries written before this Unix time in ms.
-    until: Option<u64>,
-    /// Only entries with a number greater than this.
-    after: Option<u64>,
-    /// Only entries with a number less than this.
-    before: Option<u64>,
-}
-
-impl Parameters for SearchQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        let app_id = pairs.take("app_id");
-        if app_id.as_deref().is_some_and(|app| AppId::parse(app).is_err()) {
-            return Err(invalid_parameter("app_id", "is not a valid formation ID"));
-        }
-        let mut typed = |name| {
-            pairs.take(name).map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty())
-        };
-        Ok(Self {
-            app_id,
-            actor: typed("actor"),
-            action: typed("action"),
-            target: typed("target"),
-            result: typed("result"),
-            request_id: typed("request_id"),
-            text: typed("text"),
-            from: pairs.number("from")?,
-            until: pairs.number("until")?,
-            after: pairs.number("after")?,
-            before: pairs.number("before")?,
-        })
+/// Validates the filters. Whitespace around a text is ignored, and an empty text doesn't filter.
+fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
+    if query.app_id.as_deref().is_some_and(|app| AppId::parse(app).is_err()) {
+        return Err(invalid_parameter("app_id", "is not a valid formation ID"));
     }
-}
-
-impl SearchQuery {
-    fn parse(self) -> Result<Search, Error> {
-        let Self { app_id: app, target, request_id, from, until, after, before, .. } = self;
-        let [actor, result, text] =
-            [self.actor, self.result, self.text].map(|text| text.as_deref().map(str::to_lowercase));
-        let actions = self
-            .action
-            .iter()
-            .flat_map(|words| words.split(','))
-            .map(action)
-            .collect::<Result<_, _>>()?;
-        Ok(Search {
-            app,
-            actor,
-            actions,
-            target,
-            result,
-            request_id,
-            text,
-            from,
-            until,
-            after,
-            before,
-        })
-    }
+    let trimmed = |text: Option<String>| {
+        text.map(|text| trim(&text).to_owned()).filter(|text| !text.is_empty())
+    };
+    let lowercase = |text| trimmed(text).as_deref().map(str::to_lowercase);
+    let actions = trimmed(query.action);
+    let actions = actions.iter().flat_map(|names| names.split(',')).map(action);
+    Ok(Search {
+        app: query.app_id,
+        actor: lowercase(query.actor),
+        actions: actions.collect::<Result<_, _>>()?,
+        target: trimmed(query.target),
+        result: lowercase(query.result),
+        request_id: trimmed(query.request_id),
+        text: lowercase(query.text),
+        from: query.from,
+        until: query.until,
+        after: query.after,
+        before: query.before,
+    })
 }
 
 /// Parses an action. A misspelled one is rejected, because an empty result would suggest it never occurred.
@@ -125,47 +71,13 @@ fn action(typed: &str) -> Result<AuditAction, Error> {
     })
 }
 
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct LimitQuery {
-    /// The page size: 1 to 1000 entries. One request scans at most 10,000 entries, so a short page
-    /// may still have a `Link` header.
-    #[param(default = 100, minimum = 1, maximum = 1000)]
-    limit: usize,
-}
-
-impl Parameters for LimitQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        Ok(Self { limit: limit(pairs)? })
-    }
-}
-
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct FormatQuery {
-    /// The file format: `jsonl`, the default, can be verified; `csv` is for spreadsheets.
-    #[param(required = false, inline)]
-    format: ExportFormat,
-}
-
-impl Parameters for FormatQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        let format = match pairs.take("format").as_deref() {
-            None | Some("jsonl") => ExportFormat::Jsonl,
-            Some("csv") => ExportFormat::Csv,
-            Some(_) => return Err(invalid_parameter("format", "must be jsonl or csv")),
-        };
-        Ok(Self { format })
-    }
-}
-
 fn views(AuditPage { chain, entries, .. }: AuditPage) -> impl Iterator<Item = AuditEntryView> {
     entries.into_iter().map(move |entry| AuditEntryView::of(chain.as_ref(), entry))
 }
 
 fn shown(uri: &Uri, reply: Reply<AuditPage>) -> ApiResponse<Vec<AuditEntryView>> {
     let left = &reply.value.left;
-    let next = (!left.is_empty()).then(|| continued(uri, "before", left.end));
+    let next = (!left.is_empty()).then(|| next_page_url(uri, "before", left.end));
     ApiResponse::of(reply, |page| views(page).collect()).followed_by(next)
 }
 
@@ -174,20 +86,18 @@ fn shown(uri: &Uri, reply: Reply<AuditPage>) -> ApiResponse<Vec<AuditEntryView>>
     get,
     path = "/orgs/{org_id}/audit",
     tag = "audit",
-    params(SearchQuery, LimitQuery),
+    params(AuditSearchQuery, AuditLimitQuery),
     responses((status = 200, body = [AuditEntryView]))
 )]
 async fn get_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
     uri: Uri,
-    ask: ReadRequest<(SearchQuery, LimitQuery)>,
+    ask: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
 ) -> HandlerResult<Vec<AuditEntryView>> {
-    let (search, LimitQuery { limit }) = ask.parameters;
-    Ok(shown(
-        &uri,
-        api.service.audit(&ask.call, path.org_id.as_deref(), search.parse()?, limit).await?,
-    ))
+    let (search, AuditLimitQuery { limit }) = ask.parameters;
+    let (search, limit) = (parse_search(search)?, page_limit(limit)?);
+    Ok(shown(&uri, api.service.audit(&ask.call, path.org_id.as_deref(), search, limit).await?))
 }
 
 /// Counts the entries that match a search.
@@ -198,15 +108,15 @@ async fn get_audit(
     get,
     path = "/orgs/{org_id}/audit/count",
     tag = "audit",
-    params(SearchQuery),
+    params(AuditSearchQuery),
     responses((status = 200, body = AuditCountView))
 )]
 async fn count_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: ReadRequest<SearchQuery>,
+    ask: ReadRequest<AuditSearchQuery>,
 ) -> HandlerResult<AuditCountView> {
-    let (org, search) = (path.org_id.as_deref(), ask.parameters.parse()?);
+    let (org, search) = (path.org_id.as_deref(), parse_search(ask.parameters)?);
     let reply = api.service.count_audit(&ask.call, org, search, COUNTED_ENTRIES_MAX).await?;
     Ok(ApiResponse::of(reply, AuditCountView::from))
 }
@@ -217,17 +127,18 @@ async fn count_audit(
     get,
     path = "/orgs/{org_id}/audit/refused-devices",
     tag = "audit",
-    params(SearchQuery, LimitQuery),
+    params(AuditSearchQuery, AuditLimitQuery),
     responses((status = 200, body = [AuditEntryView]))
 )]
 async fn get_refused_devices(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     uri: Uri,
-    ask: ReadRequest<(SearchQuery, LimitQuery)>,
+    ask: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
 ) -> HandlerResult<Vec<AuditEntryView>> {
-    let (search, LimitQuery { limit }) = ask.parameters;
-    Ok(shown(&uri, api.service.refused_devices(&ask.call, &org, search.parse()?, limit).await?))
+    let (search, AuditLimitQuery { limit }) = ask.parameters;
+    let (search, limit) = (parse_search(search)?, page_limit(limit)?);
+    Ok(shown(&uri, api.service.refused_devices(&ask.call, &org, search, limit).await?))
 }
 
 /// Streams the matching entries as a file, oldest first. A failure during streaming aborts the connection.
@@ -235,18 +146,18 @@ async fn get_refused_devices(
     get,
     path = "/orgs/{org_id}/audit/export",
     tag = "audit",
-    params(SearchQuery, FormatQuery),
+    params(AuditSearchQuery, AuditFormatQuery),
     responses((status = 200, content((String = "application/x-ndjson"), (String = "text/csv"))))
 )]
 async fn export_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: ReadRequest<(SearchQuery, FormatQuery)>,
+    ask: ReadRequest<(AuditSearchQuery, AuditFormatQuery)>,
 ) -> Result<Response, Failure> {
-    let (org, (search, FormatQuery { format })) = (path.org_id.as_deref(), ask.parameters);
+    let (org, (search, AuditFormatQuery { format })) = (path.org_id.as_deref(), ask.parameters);
+    let (search, format) = (parse_search(search)?, format.unwrap_or(ExportFormat::Jsonl));
     let place = api.service.capacity().streams.take()?;
-    let Reply { value: export, index } =
-        api.service.export_audit(&ask.call, org, search.parse()?).await?;
+    let Reply { value: export, index } = api.service.export_audit(&ask.call, org, search).await?;
     let parts = stream::try_unfold((export, place), move |(mut export, place)| async move {
         let page = export.next().await.map_err(io::Error::other)?;
         page.map(|page| format.lines(views(page)).map(|lines| (lines, (export, place)))).transpose()

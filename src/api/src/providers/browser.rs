@@ -6,6 +6,7 @@ use axum::http::header::{ACCEPT, CACHE_CONTROL, LOCATION, REFERRER_POLICY, SET_C
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, Html, IntoResponse, Response};
+use peat_gateway_api_types::query::{SignInMethodsQuery, SignInQuery};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Error;
 use peat_gateway_control::providers::{self, Described, Destination, ProviderKind, TICKET_LIFE_S};
@@ -16,7 +17,7 @@ use super::programs::Form;
 use crate::client_certificate::ClientChain;
 use crate::origin::Origin;
 use crate::problem::Failure;
-use crate::request::{self, Ids, Parameters, QueryPairs, ReadRequest, WriteRequest};
+use crate::request::{self, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::sign_in::{SignInMethod, SignInMethods};
 use crate::{Api, cookie};
@@ -28,43 +29,17 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(take_redirected_answer, take_posted_answer))
 }
 
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct MethodsQuery {
-    /// Adds this organization's providers to the platform's.
-    org_id: Option<String>,
-}
-
-impl Parameters for MethodsQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        Ok(Self { org_id: pairs.take("org_id") })
-    }
-}
-
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct LoginQuery {
-    /// The path of the UI page to show after sign-in, beginning with `/_/`.
-    return_to: Option<String>,
-}
-
-impl Parameters for LoginQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        Ok(Self { return_to: pairs.take("return_to") })
-    }
-}
-
 /// Lists the providers available for sign-in. The response reveals no organization other than `org_id`.
 #[utoipa::path(
     get,
     path = "/session/methods",
     tag = "providers",
-    params(MethodsQuery),
+    params(SignInMethodsQuery),
     responses((status = 200, body = SignInMethods))
 )]
 async fn list_sign_in_methods(
     State(api): State<Api>,
-    ask: ReadRequest<MethodsQuery>,
+    ask: ReadRequest<SignInMethodsQuery>,
 ) -> HandlerResult<SignInMethods> {
     let reply = api.service.sign_in_methods(&ask.call, ask.parameters.org_id.as_deref()).await?;
     let method = |Described { record, definition }| SignInMethod {
@@ -83,7 +58,7 @@ async fn list_sign_in_methods(
     get,
     path = "/session/login/{provider}",
     tag = "providers",
-    params(LoginQuery),
+    params(SignInQuery),
     responses((status = 303, description = "Redirect to the provider or to the UI"))
 )]
 async fn begin_sign_in(
@@ -91,7 +66,7 @@ async fn begin_sign_in(
     Ids(provider): Ids<String>,
     Extension(origin): Extension<Origin>,
     request: Parts,
-    ask: ReadRequest<LoginQuery>,
+    ask: ReadRequest<SignInQuery>,
 ) -> Response {
     let begun = async {
         let destination = Destination::page(ask.parameters.return_to.as_deref().unwrap_or("/_/"))?;

@@ -1,7 +1,7 @@
 //! Routes for a sink's dead letters.
 
 use axum::extract::State;
-use axum::http::HeaderMap;
+use peat_gateway_api_types::query::DeadLettersQuery;
 use peat_gateway_control::Error;
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::LetterChoice;
@@ -9,9 +9,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
-use crate::request::{
-    Body, Ids, Parameters, QueryPairs, ReadRequest, WriteRequest, invalid_parameter, limit,
-};
+use crate::paging::page_limit;
+use crate::query::invalid_parameter;
+use crate::request::{Body, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::dead_letters::{
     CountView, DiscardBody, LetterView, OpenedLetterView, RedriveBody,
@@ -25,67 +25,6 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(discard_letters))
 }
 
-/// Filters and pagination for dead letters.
-#[derive(utoipa::IntoParams)]
-#[into_params(parameter_in = Query)]
-struct LettersQuery {
-    /// Only dead letters after this sequence number.
-    after: Option<u64>,
-    /// The maximum number of items on a page: 1 to 1000.
-    #[param(default = 100, minimum = 1, maximum = 1000)]
-    limit: usize,
-    /// Only dead letters of this formation.
-    app_id: Option<String>,
-    /// Only dead letters of the document with this key.
-    document_id: Option<String>,
-    /// Only dead letters whose last response from the sink contains this text (case-insensitive).
-    answer: Option<String>,
-    /// Only events that were dead-lettered at or after this Unix time in ms.
-    from: Option<u64>,
-    /// Only events that were dead-lettered before this Unix time in ms.
-    until: Option<u64>,
-}
-
-impl Parameters for LettersQuery {
-    fn take(pairs: &mut QueryPairs, _: &HeaderMap) -> Result<Self, Error> {
-        let answer = pairs.take("answer");
-        if answer.as_deref() == Some("") {
-            return Err(invalid_parameter("answer", "is empty"));
-        }
-        Ok(Self {
-            after: pairs.number("after")?,
-            limit: limit(pairs)?,
-            app_id: pairs.take("app_id"),
-            document_id: pairs.take("document_id"),
-            answer,
-            from: pairs.number("from")?,
-            until: pairs.number("until")?,
-        })
-    }
-}
-
-impl LettersQuery {
-    /// Returns the query parameters for the next page, except its start position.
-    fn repeated(&self) -> String {
-        let mut query = form_urlencoded::Serializer::new(String::new());
-        query.append_pair("limit", &self.limit.to_string());
-        let (from, until) =
-            (self.from.map(|ms| ms.to_string()), self.until.map(|ms| ms.to_string()));
-        for (name, value) in [
-            ("app_id", &self.app_id),
-            ("document_id", &self.document_id),
-            ("answer", &self.answer),
-            ("from", &from),
-            ("until", &until),
-        ] {
-            if let Some(value) = value {
-                query.append_pair(name, value);
-            }
-        }
-        query.finish()
-    }
-}
-
 /// Lists a sink's dead letters by sequence number.
 ///
 /// An event that the sink permanently rejects is removed from the queue, so that other deliveries can continue.
@@ -95,17 +34,22 @@ impl LettersQuery {
     get,
     path = "/orgs/{org_id}/sinks/{sink_id}/dead-letters",
     tag = "sinks",
-    params(LettersQuery),
+    params(DeadLettersQuery),
     responses((status = 200, body = [LetterView]))
 )]
 async fn list_letters(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: ReadRequest<LettersQuery>,
+    ask: ReadRequest<DeadLettersQuery>,
 ) -> HandlerResult<Vec<LetterView>> {
-    let asked = ask.parameters;
-    let rest = asked.repeated();
-    let LettersQuery { after, limit, app_id, document_id, answer, from, until } = asked;
+    let limit = page_limit(ask.parameters.limit)?;
+    if ask.parameters.answer.as_deref() == Some("") {
+        return Err(invalid_parameter("answer", "is empty").into());
+    }
+    // The link to the next page repeats the page size and the filters.
+    let repeated = DeadLettersQuery { after: None, limit: Some(limit), ..ask.parameters.clone() };
+    let repeated = serde_urlencoded::to_string(repeated).map_err(Error::internal)?;
+    let DeadLettersQuery { after, app_id, document_id, answer, from, until, .. } = ask.parameters;
     let choice = LetterChoice {
         sequences: Vec::new(),
         app_id: app_id.map(AppId::from_trusted),
@@ -117,7 +61,7 @@ async fn list_letters(
     let reply = api.service.letters(&ask.call, (&org, &sink), &choice, after, limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
-        format!("/orgs/{org}/sinks/{sink}/dead-letters?{rest}&after={}", last.sequence)
+        format!("/orgs/{org}/sinks/{sink}/dead-letters?{repeated}&after={}", last.sequence)
     });
     Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(LetterView::from).collect())
         .followed_by(next))

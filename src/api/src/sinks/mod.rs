@@ -4,6 +4,7 @@ mod dead_letters;
 mod delivery;
 
 use axum::extract::State;
+use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
 use peat_gateway_control::Reply;
 use peat_gateway_control::removal::{Part, Removal};
 use peat_gateway_control::sinks::{SinkChanges, WrittenSink};
@@ -11,8 +12,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
-use crate::deletion::{Deletion, DryRun, delete};
-use crate::request::{Body, Empty, Ids, PageQuery, ReadRequest, WriteRequest, cursor_after};
+use crate::deletion::{Deletion, delete};
+use crate::paging::{Paging, cursor_after};
+use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 use crate::shapes::sinks::{CredentialNames, SinkBody, SinkPatch, SinkView};
 
@@ -52,7 +54,7 @@ async fn list_sinks(
     Ids(org): Ids<String>,
     ask: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<SinkView>> {
-    let PageQuery { limit, cursor } = ask.parameters;
+    let Paging { limit, cursor } = ask.parameters.try_into()?;
     let reply = api.service.sinks(&ask.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
@@ -123,7 +125,7 @@ async fn update_sink(
     delete,
     path = "/orgs/{org_id}/sinks/{sink_id}",
     tag = "sinks",
-    params(DryRun),
+    params(DryRunQuery),
     responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
 )]
 async fn delete_sink(

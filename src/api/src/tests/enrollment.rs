@@ -251,3 +251,18 @@ async fn certificates_are_issued_renewed_and_revoked() {
     assert_eq!(gateway.post(&revoke, &body).await.json(), json!({"others": 0}));
     assert_eq!(gateway.get(&format!("{PATH}/certificates/hq")).await.json()["revoked"], false);
 }
+
+#[tokio::test]
+async fn a_certificates_location_percent_encodes_the_node_id() {
+    let gateway = Gateway::with_formation("Controlled").await;
+    for (number, node, encoded) in [
+        (1, "drone-1_a.b", "drone-1_a.b"),
+        (2, "squad 2/drone?#", "squad%202%2Fdrone%3F%23"),
+        (3, "é%41", "%C3%A9%2541"),
+    ] {
+        let body = json!({"node_id": node, "public_key": public(number), "tier": "Authority", "permissions": 15});
+        let issued = gateway.post(&format!("{PATH}/certificates"), &body.to_string()).await;
+        assert_eq!(issued.header("location"), format!("{PATH}/certificates/{encoded}"));
+        assert_eq!(gateway.get(issued.header("location")).await.json()["peer_id"], node);
+    }
+}

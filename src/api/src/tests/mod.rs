@@ -5,6 +5,7 @@ mod bodies;
 mod connections;
 mod document;
 mod enrollment;
+mod query;
 mod routes;
 mod serving;
 mod tls;
