@@ -20,7 +20,6 @@ pub mod backup;
 pub mod cluster;
 pub mod completeness;
 mod cpu_pool;
-mod credentials;
 pub mod disconnections;
 pub mod documents;
 pub mod enrollment;

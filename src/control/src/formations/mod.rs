@@ -1,5 +1,7 @@
 //! Formation management. A formation's genesis is encrypted before it is proposed.
 
+mod credentials;
+
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
@@ -20,12 +22,12 @@ use peat_gateway_state::record::{
 use peat_gateway_state::{Command, Outcome, query};
 use zeroize::Zeroizing;
 
-use super::access::{Operation, Resource, authorize};
-pub use super::credentials::{MeshCredentials, SharedKey};
-use super::disconnections;
-use super::mesh_address::MeshAddresses;
-use super::unit_checks::check_enrollment;
-use super::{
+pub use self::credentials::{MeshCredentials, SharedKey};
+use crate::access::{Operation, Resource, authorize};
+use crate::disconnections;
+use crate::mesh_address::MeshAddresses;
+use crate::unit_checks::check_enrollment;
+use crate::{
     Call, Error, Kind, Page, Reply, Service, app_id, binding, org_id, seal_domain, unexpected,
 };
 

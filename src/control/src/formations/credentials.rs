@@ -12,8 +12,8 @@ use peat_gateway_state::record::Formation;
 use peat_gateway_state::{Command, query};
 use zeroize::Zeroizing;
 
-use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Reply, Service, Snapshot, app_id, binding, org_id, seal_domain};
+use crate::access::{Operation, Resource, authorize};
+use crate::{Call, Error, Reply, Service, Snapshot, app_id, binding, org_id, seal_domain};
 
 /// The device configuration of an existing peat-node mesh.
 #[derive(Clone, Debug)]
