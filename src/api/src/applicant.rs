@@ -18,14 +18,14 @@ pub(super) fn applicant(
     (org, app): (&str, &str),
     headers: &HeaderMap,
     handshake: Option<&ClientChain>,
-    order: WriteRequest<Body<EnrollBody>>,
+    request: WriteRequest<Body<EnrollBody>>,
 ) -> Result<(Applicant, Proof), Error> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let proof = Proof { timestamp_ms: body.timestamp_ms, signature: signature(&body.signature)? };
     // Any other bearer token is a proxy's or an operator's secret, and must not reach a tenant's provider.
-    let own_token = bearer(headers).filter(|shown| is_token(shown)).map(str::to_owned);
+    let own_token = bearer(headers).filter(|text| is_token(text)).map(str::to_owned);
     let incidental = bearer(headers)
-        .filter(|shown| Token::read(shown).is_some())
+        .filter(|text| Token::read(text).is_some())
         .map(|token| Evidence::Token(token.to_owned()))
         .or_else(|| handshake.map(|chain| Evidence::Handshake(chain.0.to_vec())));
     let applicant = Applicant {

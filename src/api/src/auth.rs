@@ -98,13 +98,13 @@ pub(super) async fn authenticate(
         }
         Some(route) if PUBLIC.contains(&route) => Ok(Caller::Anonymous),
         Some(_) if !origin.private && !api.allow_plain_http => Err(insecure_transport()),
-        Some(route) if is_for_anybody(route) => Ok(Caller::Anonymous),
+        Some(route) if is_public(route) => Ok(Caller::Anonymous),
         Some(route) => identify(api, route, request, origin).await,
     }
 }
 
 /// Whether a route accepts requests without authentication by this module.
-pub(super) fn is_for_anybody(route: &str) -> bool {
+pub(super) fn is_public(route: &str) -> bool {
     PUBLIC.contains(&route) || DEVICES.contains(&route) || SIGN_IN.contains(&route)
 }
 
@@ -124,7 +124,8 @@ async fn identify(
 ) -> Result<Caller, Error> {
     let caller = match bearer(&request.headers).map(Secret::parse) {
         Some(Some(secret)) => {
-            Box::pin(look_up(api, route, request, api.credential(secret, origin))).await?
+            Box::pin(identify_credential(api, route, request, api.credential(secret, origin)))
+                .await?
         }
         Some(None) if let Some(token) = access_token(api, request) => {
             Box::pin(bearer_of(api, request, token, consistency(route, request)))
@@ -132,7 +133,9 @@ async fn identify(
                 .map_or_else(|| configured(&api.access, request, origin), Ok)?
         }
         None if let Some(secret) = cookie::session(request, origin)? => {
-            match Box::pin(look_up(api, route, request, api.credential(secret, origin))).await {
+            match Box::pin(identify_credential(api, route, request, api.credential(secret, origin)))
+                .await
+            {
                 // An expired cookie must not lock out a browser that doesn't need one.
                 Err(ended) if ended.kind == Kind::Unauthenticated => {
                     configured(&api.access, request, origin).map_err(|_| ended)?
@@ -148,7 +151,7 @@ async fn identify(
 
 /// Looks up a credential with the same consistency as the request itself. A credential that was revoked before
 /// the request started is rejected, unless the request only reads this node's local state.
-async fn look_up(
+async fn identify_credential(
     api: &Api,
     route: &str,
     request: &Parts,
@@ -158,9 +161,9 @@ async fn look_up(
 }
 
 fn consistency(route: &str, request: &Parts) -> Consistency {
-    let asked = requested_consistency(request);
-    let stale = request.method.is_safe() && (asked.stale || LOCAL.contains(&route));
-    Consistency { stale, max_staleness: None, ..asked }
+    let requested = requested_consistency(request);
+    let stale = request.method.is_safe() && (requested.stale || LOCAL.contains(&route));
+    Consistency { stale, max_staleness: None, ..requested }
 }
 
 impl Api {

@@ -41,23 +41,24 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn list_certificates(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<(PageQuery, ExpiringQuery)>,
+    request: ReadRequest<(PageQuery, ExpiringQuery)>,
 ) -> HandlerResult<Vec<CertificateView>> {
-    let (page, ExpiringQuery { expiring_within_ms }) = ask.parameters;
+    let (page, ExpiringQuery { expiring_within_ms }) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     let service = &api.service;
     if let Some(within_ms) = expiring_within_ms {
-        let reply = service.expiring_certificates(&ask.call, &org, &app, within_ms, limit).await?;
+        let reply =
+            service.expiring_certificates(&request.call, &org, &app, within_ms, limit).await?;
         return Ok(ApiResponse::of(reply, |found| found.into_iter().map(Into::into).collect()));
     }
-    let reply = service.certificates(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
+    let reply = service.certificates(&request.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.node_id.as_str());
         format!("/orgs/{org}/formations/{app}/certificates?limit={limit}&cursor={cursor}")
     });
-    let shown = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
-    Ok(shown.followed_by(next))
+    let response = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    Ok(response.with_next_page(next))
 }
 
 /// Issues a certificate for a key, or reissues it with a different tier or permissions.
@@ -71,9 +72,9 @@ async fn list_certificates(
 async fn issue_certificate(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    order: WriteRequest<Body<CertificateBody>>,
+    request: WriteRequest<Body<CertificateBody>>,
 ) -> HandlerResult<CertificateView> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let key = match (&body.public_key, body.derive_key) {
         (Some(given), false) => public_key(given)?,
         (None, true) => api.service.key_of_node_name(&call, (&org, &app), &body.node_id).await?,
@@ -108,9 +109,9 @@ async fn issue_certificate(
 async fn register_certificate(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    order: WriteRequest<Body<RegistrationBody>>,
+    request: WriteRequest<Body<RegistrationBody>>,
 ) -> HandlerResult<CertificateView> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let signed = encoded(&body.certificate)?;
     let reply = api.service.register_certificate(&call, &org, &app, signed).await?;
     Ok(created(&org, &app, ApiResponse::of(reply, Into::into)))
@@ -119,12 +120,12 @@ async fn register_certificate(
 fn created(
     org: &str,
     app: &str,
-    shown: ApiResponse<CertificateView>,
+    response: ApiResponse<CertificateView>,
 ) -> ApiResponse<CertificateView> {
-    let node = shown.value().map(|view| view.peer_id.as_str()).unwrap_or_default();
+    let node = response.value().map(|view| view.peer_id.as_str()).unwrap_or_default();
     // Unlike the other IDs, a node ID may contain spaces, slashes and non-ASCII characters.
     let node = utf8_percent_encode(node, ENCODED_IN_SEGMENTS).to_string();
-    shown.created(&format!("/orgs/{org}/formations/{app}/certificates/{node}"))
+    response.created(&format!("/orgs/{org}/formations/{app}/certificates/{node}"))
 }
 
 /// Returns a device's latest certificate.
@@ -138,9 +139,9 @@ fn created(
 async fn get_certificate(
     State(api): State<Api>,
     Ids((org, app, node)): Ids<(String, String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<CertificateView> {
-    let reply = api.service.certificate(&ask.call, &org, &app, &node).await?;
+    let reply = api.service.certificate(&request.call, &org, &app, &node).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }
 
@@ -156,9 +157,9 @@ async fn get_certificate(
 async fn revoke_certificate(
     State(api): State<Api>,
     Ids((org, app, node)): Ids<(String, String, String)>,
-    order: WriteRequest<OptionalBody<RevocationBody>>,
+    request: WriteRequest<OptionalBody<RevocationBody>>,
 ) -> HandlerResult<RevokedView> {
-    let WriteRequest { call, body: OptionalBody(body), .. } = order;
+    let WriteRequest { call, body: OptionalBody(body), .. } = request;
     let key = body.public_key.as_deref().map(public_key).transpose()?;
     let revoking = Revoking { reason: body.reason, eject: body.eject, key };
     let reply = api.service.revoke_certificate(&call, &org, &app, &node, revoking).await?;
@@ -179,16 +180,16 @@ async fn revoke_certificate(
 async fn list_revocations(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<PageQuery>,
+    request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<RevocationView>> {
-    let Paging { limit, cursor } = ask.parameters.try_into()?;
+    let Paging { limit, cursor } = request.parameters.try_into()?;
     let service = &api.service;
-    let reply = service.revocations(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
+    let reply = service.revocations(&request.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(&last.subject.to_string());
         format!("/orgs/{org}/formations/{app}/revocations?limit={limit}&cursor={cursor}")
     });
-    let shown = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
-    Ok(shown.followed_by(next))
+    let response = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    Ok(response.with_next_page(next))
 }

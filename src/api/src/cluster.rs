@@ -19,18 +19,24 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 /// Returns the nodes and the leader. Queries every node; one that doesn't respond within 1 s is `down`.
 #[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = ClusterView)))]
-async fn get_cluster(State(api): State<Api>, ask: ReadRequest<()>) -> HandlerResult<ClusterView> {
-    let reply = api.service.cluster_status(&ask.call).await?;
+async fn get_cluster(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> HandlerResult<ClusterView> {
+    let reply = api.service.cluster_status(&request.call).await?;
     let index = reply.value.membership.index;
-    let restored = api.service.restored(&ask.call).await?;
+    let restored = api.service.restored(&request.call).await?;
     Ok(ApiResponse::of(reply, |status| ClusterView::of(status, restored)).tagged(index))
 }
 
 /// Allows a restored cluster to deliver events and observe meshes. A restored cluster waits for this
 /// request because its backup lacks later revocations and deliveries. The request is idempotent.
 #[utoipa::path(post, path = "/cluster/release", tag = "cluster", responses((status = 204)))]
-async fn release_cluster(State(api): State<Api>, order: WriteRequest<Empty>) -> HandlerResult<()> {
-    Ok(ApiResponse::nothing(api.service.release_restored(&order.call).await?))
+async fn release_cluster(
+    State(api): State<Api>,
+    request: WriteRequest<Empty>,
+) -> HandlerResult<()> {
+    Ok(ApiResponse::no_content(api.service.release_restored(&request.call).await?))
 }
 
 /// Returns the cluster-wide settings.
@@ -40,8 +46,11 @@ async fn release_cluster(State(api): State<Api>, order: WriteRequest<Empty>) -> 
     tag = "cluster",
     responses((status = 200, body = SettingsView))
 )]
-async fn get_settings(State(api): State<Api>, ask: ReadRequest<()>) -> HandlerResult<SettingsView> {
-    Ok(ApiResponse::of(api.service.settings(&ask.call).await?, SettingsView::from))
+async fn get_settings(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> HandlerResult<SettingsView> {
+    Ok(ApiResponse::of(api.service.settings(&request.call).await?, SettingsView::from))
 }
 
 /// Updates the cluster settings. Omitted fields keep their values.
@@ -54,15 +63,15 @@ async fn get_settings(State(api): State<Api>, ask: ReadRequest<()>) -> HandlerRe
 )]
 async fn update_settings(
     State(api): State<Api>,
-    order: WriteRequest<Body<SettingsPatch>>,
+    request: WriteRequest<Body<SettingsPatch>>,
 ) -> HandlerResult<SettingsView> {
-    let Body(patch) = order.body;
+    let Body(patch) = request.body;
     let changes = UpdateSettings {
         idempotency_retention_ms: patch.idempotency_retention_ms,
         journal_retention_ms: patch.journal_retention_ms,
         upgrade: patch.upgrade.map(Into::into),
         releases_restored: None,
     };
-    let reply = api.service.update_settings(&order.call, changes).await?;
+    let reply = api.service.update_settings(&request.call, changes).await?;
     Ok(ApiResponse::of(reply, SettingsView::from))
 }

@@ -69,14 +69,14 @@ pub(super) async fn serve(
     limits: Limits,
     shutdown: CancellationToken,
 ) {
-    let places = Arc::new(Semaphore::new(limits.connections_max));
+    let permits = Arc::new(Semaphore::new(limits.connections_max));
     let server = Server { router, limits, shutdown: shutdown.clone() };
     let connections = TaskTracker::new();
     loop {
         let accepted = async {
             // The semaphore is never closed.
-            let place = places.clone().acquire_owned().await.ok();
-            listener.accept().await.map(|(stream, from)| (stream, from, place))
+            let permit = permits.clone().acquire_owned().await.ok();
+            listener.accept().await.map(|(stream, from)| (stream, from, permit))
         };
         let accepted = tokio::select! {
             biased;
@@ -84,27 +84,28 @@ pub(super) async fn serve(
             accepted = accepted => accepted,
         };
         match accepted {
-            Ok((stream, from, place)) => {
+            Ok((stream, from, permit)) => {
                 let server = server.clone();
                 // Two separate task types, so that a plaintext connection has no TLS overhead.
                 match certificate.clone() {
                     None => connections.spawn(async move {
-                        let _place = place;
-                        if is_there(&stream) {
+                        let _permit = permit;
+                        if set_nodelay(&stream) {
                             connection(stream, from, None, server).await;
                         }
                     }),
                     Some(certificate) => connections.spawn(async move {
-                        let _place = place;
+                        let _permit = permit;
                         if let Some(stream) = handshake(stream, from, &certificate, &server).await {
-                            let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
-                            let chain = ClientChain(shown.into());
+                            let certificates =
+                                stream.get_ref().1.peer_certificates().unwrap_or_default();
+                            let chain = ClientChain(certificates.into());
                             connection(stream, from, Some(chain), server).await;
                         }
                     }),
                 };
             }
-            Err(error) if is_the_clients(&error) => {}
+            Err(error) if is_connection_error(&error) => {}
             Err(error) => {
                 tracing::warn!(%error, "failed to accept connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -119,13 +120,13 @@ pub(super) async fn serve(
 }
 
 /// Whether the connection was closed before it was accepted.
-fn is_the_clients(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
 
 /// Sets `TCP_NODELAY`. Returns `false` if the connection is already closed.
-fn is_there(stream: &TcpStream) -> bool {
+fn set_nodelay(stream: &TcpStream) -> bool {
     let set = stream.set_nodelay(true);
     if let Err(error) = &set {
         tracing::debug!(%error, "connection closed before it was served");
@@ -140,7 +141,7 @@ async fn handshake(
     certificate: &ServerCertificate,
     server: &Server,
 ) -> Option<TlsStream<TcpStream>> {
-    if !is_there(&stream) {
+    if !set_nodelay(&stream) {
         return None;
     }
     let handshake = certificate.accept(stream);
@@ -159,11 +160,11 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let Server { router, limits, shutdown } = server;
-    let asked = Arc::new(IdleTracker::new(limits));
-    let of_http1 = asked.clone();
+    let tracker = Arc::new(IdleTracker::new(limits));
+    let http1_tracker = tracker.clone();
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         if request.version() <= Version::HTTP_11 {
-            of_http1.leave_to_http1();
+            http1_tracker.defer_to_http1();
         }
         request.extensions_mut().insert(ConnectInfo(from));
         if let Some(chain) = &tls {
@@ -172,11 +173,11 @@ where
                 request.extensions_mut().insert(chain.clone());
             }
         }
-        let answer = router.clone().call(request.map(Body::new));
-        async move { Ok::<_, Infallible>(answer.await.unwrap_or_else(|never| match never {})) }
+        let response = router.clone().call(request.map(Body::new));
+        async move { Ok::<_, Infallible>(response.await.unwrap_or_else(|never| match never {})) }
     });
-    let started = StreamExecutor { streams: Arc::default(), asked: asked.clone() };
-    let mut builder = auto::Builder::new(started.clone());
+    let executor = StreamExecutor { streams: Arc::default(), tracker: tracker.clone() };
+    let mut builder = auto::Builder::new(executor.clone());
     builder.http1().timer(TokioTimer::new()).header_read_timeout(limits.idle_timeout);
     builder
         .http2()
@@ -187,15 +188,15 @@ where
     let connection = builder.serve_connection(TokioIo::new(Unvectored(stream)), service);
     let mut served = std::pin::pin!(ConnectionDriver {
         connection: Some(Box::pin(connection)),
-        started,
+        executor,
         streams: FuturesUnordered::new(),
     });
     tokio::select! {
         () = served.as_mut() => return,
         () = shutdown.cancelled() => {}
-        () = asked.nothing() => {
+        () = tracker.idle() => {
             tracing::debug!(%from, "closing idle connection");
-            if !asked.anything() {
+            if !tracker.has_received_request() {
                 // The connection may have sent part of a request's headers, which a graceful shutdown would
                 // keep waiting for.
                 return;
@@ -243,35 +244,35 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Unvectored<S> {
 /// Tracks in-flight requests to enforce the idle timeout, which neither protocol detection nor HTTP/2 provides.
 struct IdleTracker {
     limits: Limits,
-    began: Instant,
+    opened_at: Instant,
     /// The number of in-flight HTTP/2 streams. Stays at 1 for HTTP/1.1, which has its own idle timeout.
-    under_way: AtomicUsize,
-    /// When the last stream finished, in milliseconds since `began` plus one; 0 until the first finishes.
+    in_flight: AtomicUsize,
+    /// When the last stream finished, in milliseconds since `opened_at` plus one; 0 until the first finishes.
     last_ms: AtomicU64,
 }
 
 impl IdleTracker {
     fn new(limits: Limits) -> Self {
-        let (under_way, last_ms) = (AtomicUsize::new(0), AtomicU64::new(0));
-        Self { limits, began: Instant::now(), under_way, last_ms }
+        let (in_flight, last_ms) = (AtomicUsize::new(0), AtomicU64::new(0));
+        Self { limits, start: Instant::now(), in_flight, last_ms }
     }
 
-    fn leave_to_http1(&self) {
-        self.under_way.store(1, Ordering::Relaxed);
+    fn defer_to_http1(&self) {
+        self.in_flight.store(1, Ordering::Relaxed);
     }
 
     /// Whether the connection has ever received a request.
-    fn anything(&self) -> bool {
-        self.under_way.load(Ordering::Relaxed) > 0 || self.last_ms.load(Ordering::Relaxed) > 0
+    fn has_received_request(&self) -> bool {
+        self.in_flight.load(Ordering::Relaxed) > 0 || self.last_ms.load(Ordering::Relaxed) > 0
     }
 
     /// Resolves when the first-request timeout or the idle timeout expires.
-    async fn nothing(&self) {
+    async fn idle(&self) {
         let Limits { first_request_timeout, idle_timeout, .. } = self.limits;
         loop {
-            let open_for = self.began.elapsed();
+            let open_for = self.opened_at.elapsed();
             let left = match self.last_ms.load(Ordering::Relaxed) {
-                _ if self.under_way.load(Ordering::Relaxed) > 0 => idle_timeout,
+                _ if self.in_flight.load(Ordering::Relaxed) > 0 => idle_timeout,
                 0 => first_request_timeout.saturating_sub(open_for),
                 last_ms => (Duration::from_millis(last_ms) + idle_timeout).saturating_sub(open_for),
             };
@@ -287,17 +288,17 @@ impl IdleTracker {
 struct InFlightGuard(Arc<IdleTracker>);
 
 impl InFlightGuard {
-    fn on(asked: &Arc<IdleTracker>) -> Self {
-        asked.under_way.fetch_add(1, Ordering::Relaxed);
-        Self(asked.clone())
+    fn new(tracker: &Arc<IdleTracker>) -> Self {
+        tracker.in_flight.fetch_add(1, Ordering::Relaxed);
+        Self(tracker.clone())
     }
 }
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        let elapsed_ms = self.0.began.elapsed().as_millis() as u64;
+        let elapsed_ms = self.0.opened_at.elapsed().as_millis() as u64;
         self.0.last_ms.store(elapsed_ms + 1, Ordering::Relaxed);
-        self.0.under_way.fetch_sub(1, Ordering::Relaxed);
+        self.0.in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -305,7 +306,7 @@ impl Drop for InFlightGuard {
 #[derive(Clone)]
 struct StreamExecutor {
     streams: Arc<Mutex<Vec<BoxFuture<'static, ()>>>>,
-    asked: Arc<IdleTracker>,
+    tracker: Arc<IdleTracker>,
 }
 
 impl StreamExecutor {
@@ -316,11 +317,11 @@ impl StreamExecutor {
 
 impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
-        let under_way = InFlightGuard::on(&self.asked);
+        let guard = InFlightGuard::new(&self.tracker);
         // A handler panic becomes an error response, so a panic here comes from a body that is already
         // streaming. Dropping the stream resets it.
         let stream = AssertUnwindSafe(stream).catch_unwind().map(move |ended| {
-            drop(under_way);
+            drop(guard);
             if ended.is_err() {
                 tracing::error!("response body panicked; resetting the stream");
             }
@@ -355,12 +356,12 @@ where
                 }
                 self.connection = None;
             }
-            let started = self.started.take();
-            if started.is_empty() {
+            let executor = self.started.take();
+            if executor.is_empty() {
                 let ended = self.connection.is_none() && self.streams.is_empty();
                 return if ended { Poll::Ready(()) } else { Poll::Pending };
             }
-            self.streams.extend(started);
+            self.streams.extend(executor);
         }
     }
 }

@@ -17,14 +17,14 @@ pub(super) async fn delete(
     part: Part,
     deletion: Deletion,
 ) -> HandlerResult<Removal> {
-    let WriteRequestWithQuery(order, DryRunQuery { dry_run }) = deletion;
-    let (service, call, revision) = (&api.service, &order.call, order.expected_revision);
+    let WriteRequestWithQuery(request, DryRunQuery { dry_run }) = deletion;
+    let (service, call, revision) = (&api.service, &request.call, request.expected_revision);
     if dry_run == Some(true) {
         return Ok(ApiResponse::of(service.removal(call, org, part, revision).await?, |removal| {
             removal
         }));
     }
-    Ok(ApiResponse::nothing(match part {
+    Ok(ApiResponse::no_content(match part {
         Part::Whole => service.delete_organization(call, org, revision).await?,
         Part::Formation(app) => service.delete_formation(call, org, &app, revision).await?,
         Part::Sink(sink) => service.delete_sink(call, org, &sink, revision).await?,

@@ -46,9 +46,9 @@ fn action(query: AffectedDevicesQuery) -> Result<Action, Error> {
 async fn list_affected_devices(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<AffectedDevicesQuery>,
+    request: ReadRequest<AffectedDevicesQuery>,
 ) -> HandlerResult<Vec<AffectedDevice>> {
-    let action = action(ask.parameters)?;
-    let reply = api.service.affected_devices(&ask.call, (&org, &app), action).await?;
+    let action = action(request.parameters)?;
+    let reply = api.service.affected_devices(&request.call, (&org, &app), action).await?;
     Ok(ApiResponse::of(reply, |devices| devices))
 }

@@ -48,22 +48,24 @@ async fn list_documents(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    ask: ReadRequest<(DocumentFilterQuery, DocumentOrderQuery, PageQuery)>,
+    request: ReadRequest<(DocumentFilterQuery, DocumentOrderQuery, PageQuery)>,
 ) -> HandlerResult<Vec<SummaryView>> {
-    let (filter, sort, page) = ask.parameters;
+    let (filter, sort, page) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     let newest_first = sort.order == Some(DocumentOrder::Newest);
     let position = match newest_first {
         true => Position::NewestFirst(cursor.as_deref().map(time_and_key).transpose()?),
         false => Position::ByKey(cursor.map(DocumentKey::from_trusted)),
     };
-    let reply =
-        api.service.documents(&ask.call, (&org, &app), selection(filter), position, limit).await?;
+    let reply = api
+        .service
+        .documents(&request.call, (&org, &app), selection(filter), position, limit)
+        .await?;
     let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
         let time = if newest_first { format!("{} ", last.last_modified) } else { String::new() };
         next_page_url(&uri, "cursor", cursor_after(&format!("{time}{}", last.doc_id)))
     });
-    Ok(ApiResponse::of(reply, |page| page.items).followed_by(next))
+    Ok(ApiResponse::of(reply, |page| page.items).with_next_page(next))
 }
 
 fn time_and_key(cursor: &str) -> Result<(u64, DocumentKey), Error> {
@@ -84,10 +86,12 @@ fn time_and_key(cursor: &str) -> Result<(u64, DocumentKey), Error> {
 async fn count_documents(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<DocumentFilterQuery>,
+    request: ReadRequest<DocumentFilterQuery>,
 ) -> HandlerResult<DocumentCounts> {
-    let reply =
-        api.service.count_documents(&ask.call, (&org, &app), selection(ask.parameters)).await?;
+    let reply = api
+        .service
+        .count_documents(&request.call, (&org, &app), selection(request.parameters))
+        .await?;
     Ok(ApiResponse::of(reply, |counts| counts))
 }
 
@@ -102,9 +106,9 @@ async fn count_documents(
 async fn get_document(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    ask: ReadRequest<DocumentQuery>,
+    request: ReadRequest<DocumentQuery>,
 ) -> HandlerResult<DocumentView> {
-    let DocumentQuery { form, heads, fields } = ask.parameters;
+    let DocumentQuery { form, heads, fields } = request.parameters;
     let heads: Result<_, _> = heads
         .iter()
         .flat_map(|heads| heads.split(','))
@@ -119,7 +123,7 @@ async fn get_document(
     };
     let options = ReadOptions { form, heads, with_fields: fields == Some(true) };
     Ok(ApiResponse::of(
-        api.service.document(&ask.call, &org, &app, &key, options).await?,
+        api.service.document(&request.call, &org, &app, &key, options).await?,
         |document| document,
     ))
 }
@@ -136,15 +140,16 @@ async fn list_document_changes(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
     uri: Uri,
-    ask: ReadRequest<DocumentChangesQuery>,
+    request: ReadRequest<DocumentChangesQuery>,
 ) -> HandlerResult<Vec<DocumentChange>> {
-    let DocumentChangesQuery { before, limit } = ask.parameters;
+    let DocumentChangesQuery { before, limit } = request.parameters;
     let limit = page_limit(limit)?;
-    let reply = api.service.document_changes(&ask.call, (&org, &app), &key, before, limit).await?;
+    let reply =
+        api.service.document_changes(&request.call, (&org, &app), &key, before, limit).await?;
     let next = reply
         .value
         .last()
         .filter(|last| last.number > 1)
         .map(|last| next_page_url(&uri, "before", last.number));
-    Ok(ApiResponse::of(reply, |changes| changes).followed_by(next))
+    Ok(ApiResponse::of(reply, |changes| changes).with_next_page(next))
 }

@@ -58,14 +58,14 @@ pub(super) fn check_not_denied(request: &EnrollmentRequest) -> Result<(), Error>
 async fn enroll(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    Extension(asker): Extension<RequestContext>,
+    Extension(context): Extension<RequestContext>,
     handshake: Option<Extension<ClientChain>>,
     headers: HeaderMap,
-    order: Result<WriteRequest<Body<EnrollBody>>, Failure>,
+    request: Result<WriteRequest<Body<EnrollBody>>, Failure>,
 ) -> HandlerResult<EnrolledView> {
-    let (applicant, proof) = order
-        .and_then(|order| Ok(applicant((&org, &app), &headers, handshake.as_deref(), order)?))
-        .inspect_err(|_| api.service.device_refused(&asker.source, &org))?;
+    let (applicant, proof) = request
+        .and_then(|request| Ok(applicant((&org, &app), &headers, handshake.as_deref(), request)?))
+        .inspect_err(|_| api.service.device_refused(&context.source, &org))?;
     let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
     let pending = match value {
         Admission::Enrolled(enrolled) => {
@@ -73,9 +73,9 @@ async fn enroll(
                 ApiResponse::of(Reply { value: *enrolled, index }, EnrolledView::enrolled).secret()
             );
         }
-        Admission::Waiting(request) => {
-            check_not_denied(&request)?;
-            EnrolledView::pending(Decision::Pending, request.revision)
+        Admission::Waiting(pending) => {
+            check_not_denied(&pending)?;
+            EnrolledView::pending(Decision::Pending, pending.revision)
         }
         Admission::Unapproved { slow_down: false } => EnrolledView::pending(Decision::Pending, 0),
         Admission::Unapproved { slow_down: true } => EnrolledView::pending(Decision::SlowDown, 0),
@@ -85,8 +85,8 @@ async fn enroll(
 }
 
 /// Converts a renewal request for the service.
-fn renewal(org: &str, app: &str, order: WriteRequest<Body<RenewBody>>) -> Result<Renewal, Error> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+fn renewal(org: &str, app: &str, request: WriteRequest<Body<RenewBody>>) -> Result<Renewal, Error> {
+    let WriteRequest { call, body: Body(body), .. } = request;
     Ok(Renewal {
         org: org.to_owned(),
         app: app.to_owned(),
@@ -109,12 +109,12 @@ fn renewal(org: &str, app: &str, order: WriteRequest<Body<RenewBody>>) -> Result
 async fn renew_certificate(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    Extension(asker): Extension<RequestContext>,
-    order: Result<WriteRequest<Body<RenewBody>>, Failure>,
+    Extension(context): Extension<RequestContext>,
+    request: Result<WriteRequest<Body<RenewBody>>, Failure>,
 ) -> HandlerResult<CertificateView> {
-    let renewal = order
-        .and_then(|order| Ok(renewal(&org, &app, order)?))
-        .inspect_err(|_| api.service.device_refused(&asker.source, &org))?;
+    let renewal = request
+        .and_then(|request| Ok(renewal(&org, &app, request)?))
+        .inspect_err(|_| api.service.device_refused(&context.source, &org))?;
     let reply = api.service.renew_certificate(renewal).await?;
     Ok(ApiResponse::of(reply, CertificateView::renewed))
 }
@@ -130,19 +130,19 @@ async fn renew_certificate(
 async fn list_enrollment_requests(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<PageQuery>,
+    request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<EnrollmentRequestView>> {
-    let Paging { limit, cursor } = ask.parameters.try_into()?;
+    let Paging { limit, cursor } = request.parameters.try_into()?;
     let service = &api.service;
     let reply =
-        service.enrollment_requests(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
+        service.enrollment_requests(&request.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(&last.subject.to_string());
         format!("/orgs/{org}/formations/{app}/enrollments?limit={limit}&cursor={cursor}")
     });
-    let shown = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
-    Ok(shown.followed_by(next))
+    let response = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    Ok(response.with_next_page(next))
 }
 
 /// Approves a pending device. The device's next request returns the certificate.
@@ -156,9 +156,9 @@ async fn list_enrollment_requests(
 async fn approve_enrollment(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    order: WriteRequest<Body<ApprovalBody>>,
+    request: WriteRequest<Body<ApprovalBody>>,
 ) -> HandlerResult<CertificateView> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let reply = api.service.approve_enrollment(&call, &org, &app, &key, body.parse()?).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }
@@ -174,9 +174,9 @@ async fn approve_enrollment(
 async fn deny_enrollment(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    order: WriteRequest<OptionalBody<DenialBody>>,
+    request: WriteRequest<OptionalBody<DenialBody>>,
 ) -> HandlerResult<EnrollmentRequestView> {
-    let WriteRequest { call, body: OptionalBody(body), .. } = order;
+    let WriteRequest { call, body: OptionalBody(body), .. } = request;
     let reply = api.service.deny_enrollment(&call, &org, &app, &key, body.reason).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }

@@ -22,28 +22,28 @@ const COVERED_BY_REVISION: [&str; 2] = ["/orgs/{org_id}", "/orgs/{org_id}/sinks/
 
 /// The response options of a read request: `If-None-Match` and `Accept-Encoding`.
 pub(super) struct ResponseOptions {
-    known_tags: Option<HeaderValue>,
-    takes_gzip: bool,
+    if_none_match: Option<HeaderValue>,
+    accepts_gzip: bool,
 }
 
 impl ResponseOptions {
     /// Parses a request's response options. Returns `None` for a write.
     pub(super) fn of(request: &Request) -> Option<Self> {
         request.method().is_safe().then(|| Self {
-            known_tags: request.headers().get(header::IF_NONE_MATCH).cloned(),
-            takes_gzip: accepts(request.headers().get(header::ACCEPT_ENCODING), "gzip"),
+            if_none_match: request.headers().get(header::IF_NONE_MATCH).cloned(),
+            accepts_gzip: accepts(request.headers().get(header::ACCEPT_ENCODING), "gzip"),
         })
     }
 
     /// Adds an entity tag to a response, converts it to a 304, or compresses it. Streams are left unchanged, as
     /// are responses with secrets, whose compressed length would leak information about them.
     pub(super) async fn apply(self, route: &str, response: Response) -> Response {
-        if !is_whole_and_storable(&response) {
+        if !is_buffered_and_cacheable(&response) {
             return response;
         }
         match response.headers().get(header::ETAG).and_then(|tag| tag.to_str().ok()) {
             Some(tag)
-                if has_tag(self.known_tags.as_ref(), tag)
+                if has_tag(self.if_none_match.as_ref(), tag)
                     && COVERED_BY_REVISION.contains(&route) =>
             {
                 not_modified(response)
@@ -64,10 +64,10 @@ impl ResponseOptions {
         let tag = format!("W/\"{}{more}\"", fingerprint(&bytes));
         parts.headers.insert(header::ETAG, HeaderValue::from_str(&tag).map_err(Error::internal)?);
         parts.headers.append(header::VARY, HeaderValue::from_static("accept-encoding"));
-        if has_tag(self.known_tags.as_ref(), &tag) {
+        if has_tag(self.if_none_match.as_ref(), &tag) {
             return Ok(not_modified(Response::from_parts(parts, Body::empty())));
         }
-        if self.takes_gzip && bytes.len() >= COMPRESSED_BYTES_MIN {
+        if self.accepts_gzip && bytes.len() >= COMPRESSED_BYTES_MIN {
             let packed = tokio::task::spawn_blocking(move || gzip(&bytes)).await;
             bytes = packed.map_err(Error::internal)?.map_err(Error::internal)?;
             parts.headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
@@ -77,7 +77,7 @@ impl ResponseOptions {
     }
 }
 
-fn is_whole_and_storable(response: &Response) -> bool {
+fn is_buffered_and_cacheable(response: &Response) -> bool {
     let has = |name, value: &str| response.headers().get(name).is_some_and(|found| found == value);
     response.status() == StatusCode::OK
         && has(header::CONTENT_TYPE, "application/json")

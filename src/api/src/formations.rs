@@ -27,7 +27,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_mesh_credentials))
 }
 
-fn shown(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
+fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
     let revision = reply.value.revision;
     let addresses = api.service.mesh_addresses();
     ApiResponse::of(reply, |formation| FormationView::of(formation, addresses)).tagged(revision)
@@ -44,18 +44,19 @@ fn shown(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
 async fn list_formations(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<PageQuery>,
+    request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<FormationView>> {
-    let Paging { limit, cursor } = ask.parameters.try_into()?;
-    let reply = api.service.formations(&ask.call, &org, cursor.as_deref(), limit).await?;
+    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let reply = api.service.formations(&request.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.app_id.as_str());
         format!("/orgs/{org}/formations?limit={limit}&cursor={cursor}")
     });
     let addresses = api.service.mesh_addresses();
-    let show = |formation| FormationView::of(formation, addresses);
-    Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(show).collect()).followed_by(next))
+    let to_view = |formation| FormationView::of(formation, addresses);
+    Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(to_view).collect())
+        .with_next_page(next))
 }
 
 /// Creates a formation with its root of trust.
@@ -69,9 +70,9 @@ async fn list_formations(
 async fn create_formation(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<FormationBody>>,
+    request: WriteRequest<Body<FormationBody>>,
 ) -> HandlerResult<FormationView> {
-    let Body(body) = order.body;
+    let Body(body) = request.body;
     let location = format!("/orgs/{org}/formations/{}", body.app_id);
     let new = NewFormation {
         app_id: body.app_id,
@@ -79,7 +80,7 @@ async fn create_formation(
         static_peers: body.static_peers,
         enrollment: body.enrollment.map(|body| EnrollmentChanges::from(body).over_default()),
     };
-    let (service, call) = (&api.service, &order.call);
+    let (service, call) = (&api.service, &request.call);
     let created = match (body.genesis, body.shared_key, body.device_app_id) {
         (None, None, None) => service.create_formation(call, &org, new).await?,
         (Some(genesis), None, None) => service.import_formation(call, &org, new, &genesis).await?,
@@ -91,7 +92,7 @@ async fn create_formation(
             return Err(Error::field("invalid_shared_key", "/shared_key", detail).into());
         }
     };
-    Ok(shown(&api, created).created(&location))
+    Ok(respond(&api, created).created(&location))
 }
 
 /// Returns a formation.
@@ -104,9 +105,9 @@ async fn create_formation(
 async fn get_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<FormationView> {
-    Ok(shown(&api, api.service.formation(&ask.call, &org, &app).await?))
+    Ok(respond(&api, api.service.formation(&request.call, &org, &app).await?))
 }
 
 /// Updates a formation.
@@ -120,9 +121,9 @@ async fn get_formation(
 async fn update_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    order: WriteRequest<Body<FormationPatch>>,
+    request: WriteRequest<Body<FormationPatch>>,
 ) -> HandlerResult<FormationView> {
-    let WriteRequest { call, body: Body(body), expected_revision } = order;
+    let WriteRequest { call, body: Body(body), expected_revision } = request;
     let changes = FormationChanges {
         enrollment_policy: body.enrollment_policy.map(EnrollmentPolicy::from),
         status: None,
@@ -131,7 +132,10 @@ async fn update_formation(
         disconnect_devices: body.disconnect_devices,
     };
     let service = &api.service;
-    Ok(shown(&api, service.update_formation(&call, &org, &app, expected_revision, changes).await?))
+    Ok(respond(
+        &api,
+        service.update_formation(&call, &org, &app, expected_revision, changes).await?,
+    ))
 }
 
 /// Deletes a formation with its root of trust, peers and documents. Its events stay in the journal.
@@ -160,9 +164,9 @@ async fn delete_formation(
 async fn suspend_formation(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<FormationView> {
-    set_status(&api, &ids, order, FormationStatus::Suspended).await
+    set_status(&api, &ids, request, FormationStatus::Suspended).await
 }
 
 /// Resumes observing a formation's mesh.
@@ -175,21 +179,21 @@ async fn suspend_formation(
 async fn resume_formation(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<FormationView> {
-    set_status(&api, &ids, order, FormationStatus::Active).await
+    set_status(&api, &ids, request, FormationStatus::Active).await
 }
 
 async fn set_status(
     api: &Api,
     (org, app): &(String, String),
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
     status: FormationStatus,
 ) -> HandlerResult<FormationView> {
-    let WriteRequest { call, expected_revision, .. } = order;
+    let WriteRequest { call, expected_revision, .. } = request;
     let changes = FormationChanges { status: Some(status), ..FormationChanges::default() };
     let service = &api.service;
-    Ok(shown(api, service.update_formation(&call, org, app, expected_revision, changes).await?))
+    Ok(respond(api, service.update_formation(&call, org, app, expected_revision, changes).await?))
 }
 
 /// Returns the secret credentials that a device uses to join the formation's mesh.
@@ -202,8 +206,8 @@ async fn set_status(
 async fn get_mesh_credentials(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<CredentialsView> {
-    let reply = api.service.mesh_credentials(&ask.call, &org, &app).await?;
+    let reply = api.service.mesh_credentials(&request.call, &org, &app).await?;
     Ok(ApiResponse::of(reply, CredentialsView::from).secret())
 }

@@ -81,13 +81,13 @@ async fn health(State(api): State<Api>) -> Json<HealthView> {
 )]
 async fn metrics(
     State(api): State<Api>,
-    Extension(asker): Extension<RequestContext>,
+    Extension(context): Extension<RequestContext>,
 ) -> Result<Response, Failure> {
     let node = api.service.local_status();
     let ready = api.ready().is_ok();
     let version = api.service.cluster_version();
     let health = api.service.node_health();
-    let with_organizations = asker.caller.may(Operation::ReadMetrics, Resource::Platform);
+    let with_organizations = context.caller.may(Operation::ReadMetrics, Resource::Platform);
     let rendered = api.metrics.render(&node, &health, version, ready, with_organizations);
     let text = rendered.map_err(Error::internal)?;
     Ok(([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response())

@@ -25,7 +25,7 @@ use crate::shapes::inbox::{
 const DECISIONS_MAX: usize = 100;
 
 /// Maximum number of a request's decisions that are processed concurrently.
-const DECIDING_MAX: usize = 8;
+const CONCURRENT_DECISIONS_MAX: usize = 8;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -46,13 +46,19 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn list_all_enrollments(
     State(api): State<Api>,
     uri: Uri,
-    ask: ReadRequest<(ScopeQuery, EnrollmentStateQuery, PageQuery)>,
+    request: ReadRequest<(ScopeQuery, EnrollmentStateQuery, PageQuery)>,
 ) -> HandlerResult<Vec<InboxEntry>> {
-    let (scope, EnrollmentStateQuery { state }, page) = ask.parameters;
+    let (scope, EnrollmentStateQuery { state }, page) = request.parameters;
     let page = Paging::try_from(page)?;
     let reply = api
         .service
-        .inbox(&ask.call, reach(scope), state, Bookmark::read(page.cursor.as_deref()), page.limit)
+        .inbox(
+            &request.call,
+            reach(scope),
+            state,
+            Bookmark::read(page.cursor.as_deref()),
+            page.limit,
+        )
         .await?;
     let key = |(org, app, last): &PlacedRequest| Bookmark::write(org, app, &last.subject);
     Ok(paged(&uri, reply, key, InboxEntry::from))
@@ -68,10 +74,10 @@ async fn list_all_enrollments(
 )]
 async fn count_enrollments(
     State(api): State<Api>,
-    ask: ReadRequest<ScopeQuery>,
+    request: ReadRequest<ScopeQuery>,
 ) -> HandlerResult<InboxCounts> {
     Ok(ApiResponse::of(
-        api.service.inbox_counts(&ask.call, reach(ask.parameters)).await?,
+        api.service.inbox_counts(&request.call, reach(request.parameters)).await?,
         |counts| counts,
     ))
 }
@@ -87,9 +93,9 @@ async fn count_enrollments(
 )]
 async fn decide_enrollments(
     State(api): State<Api>,
-    order: WriteRequest<Body<DecisionsBody>>,
+    request: WriteRequest<Body<DecisionsBody>>,
 ) -> HandlerResult<Vec<DecisionResult>> {
-    let WriteRequest { call, body: Body(DecisionsBody { decisions }), .. } = order;
+    let WriteRequest { call, body: Body(DecisionsBody { decisions }), .. } = request;
     Reach::default().authorize(&call.caller, Operation::DecideEnrollment)?;
     if decisions.len() > DECISIONS_MAX {
         let detail = format!(
@@ -101,7 +107,8 @@ async fn decide_enrollments(
     let deciding = stream::iter(decisions)
         .enumerate()
         .map(|(number, one)| decide(&api, part_of(&call, number), one));
-    let (indexes, value): (Vec<u64>, Vec<_>) = deciding.buffered(DECIDING_MAX).unzip().await;
+    let (indexes, value): (Vec<u64>, Vec<_>) =
+        deciding.buffered(CONCURRENT_DECISIONS_MAX).unzip().await;
     let index = indexes.into_iter().fold(api.service.applied_index(), u64::max);
     Ok(ApiResponse::of(Reply { value, index }, |results| results))
 }
@@ -149,10 +156,10 @@ async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionRes
 async fn reopen_enrollment(
     State(api): State<Api>,
     Ids((org, app, key)): Ids<(String, String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<EnrollmentRequestView> {
     Ok(ApiResponse::of(
-        api.service.reopen_enrollment(&order.call, &org, &app, &key).await?,
+        api.service.reopen_enrollment(&request.call, &org, &app, &key).await?,
         Into::into,
     ))
 }

@@ -22,10 +22,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 #[utoipa::path(get, path = "/jobs", tag = "jobs", params(JobsQuery), responses((status = 200, body = [JobView])))]
 async fn list_jobs(
     State(api): State<Api>,
-    ask: ReadRequest<JobsQuery>,
+    request: ReadRequest<JobsQuery>,
 ) -> HandlerResult<Vec<JobView>> {
     Ok(ApiResponse::of(
-        api.service.jobs(&ask.call, ask.parameters.org_id.as_deref()).await?,
+        api.service.jobs(&request.call, request.parameters.org_id.as_deref()).await?,
         |jobs| jobs,
     ))
 }
@@ -34,10 +34,10 @@ async fn list_jobs(
 #[utoipa::path(post, path = "/jobs", tag = "jobs", request_body = JobBody, responses((status = 201, body = JobView)))]
 async fn start_job(
     State(api): State<Api>,
-    order: WriteRequest<Body<JobBody>>,
+    request: WriteRequest<Body<JobBody>>,
 ) -> HandlerResult<JobView> {
-    let Body(JobBody { kind, org_id }) = order.body;
-    let reply = api.service.start_job(&order.call, kind, org_id.as_deref()).await?;
+    let Body(JobBody { kind, org_id }) = request.body;
+    let reply = api.service.start_job(&request.call, kind, org_id.as_deref()).await?;
     let location = format!("/jobs/{}", reply.value.job_id);
     Ok(ApiResponse::of(reply, |job| job).created(&location))
 }
@@ -47,9 +47,9 @@ async fn start_job(
 async fn get_job(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<JobView> {
-    Ok(ApiResponse::of(api.service.job(&ask.call, &id).await?, |job| job))
+    Ok(ApiResponse::of(api.service.job(&request.call, &id).await?, |job| job))
 }
 
 /// Cancels a redrive or a verification. Dead letters that are already in flight may still be delivered.
@@ -57,7 +57,7 @@ async fn get_job(
 async fn cancel_job(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<JobView> {
-    Ok(ApiResponse::of(api.service.cancel_job(&order.call, &id).await?, |job| job))
+    Ok(ApiResponse::of(api.service.cancel_job(&request.call, &id).await?, |job| job))
 }

@@ -42,18 +42,18 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn get_journal(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<JournalQuery>,
+    request: ReadRequest<JournalQuery>,
 ) -> HandlerResult<Vec<EventView>> {
-    let JournalQuery { after, limit } = ask.parameters;
+    let JournalQuery { after, limit } = request.parameters;
     let (after, limit) = (after.unwrap_or_default(), page_limit(limit)?);
-    let reply = api.service.journal(&ask.call, &org, after, limit).await?;
+    let reply = api.service.journal(&request.call, &org, after, limit).await?;
     let head = reply.value.head;
     let last = reply.value.events.last().map(|event| event.sequence);
     let next = last
         .filter(|last| *last < head)
         .map(|last| format!("/orgs/{org}/journal?after={last}&limit={limit}"));
     Ok(ApiResponse::of(reply, |tail| tail.events.into_iter().map(EventView::from).collect())
-        .followed_by(next))
+        .with_next_page(next))
 }
 
 /// Follows the journal live. Each `event` message contains one event, with its sequence number as the ID. A
@@ -69,13 +69,13 @@ async fn follow_journal(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     headers: HeaderMap,
-    ask: ReadRequest<JournalStreamQuery>,
+    request: ReadRequest<JournalStreamQuery>,
 ) -> Result<Response, Failure> {
-    let after = last_event_id(&headers, "a sequence number")?.or(ask.parameters.after);
-    let place = api.service.capacity().streams.take()?;
-    let reply = api.service.follow_journal(&ask.call, &org, after).await?;
+    let after = last_event_id(&headers, "a sequence number")?.or(request.parameters.after);
+    let permit = api.service.capacity().streams.take()?;
+    let reply = api.service.follow_journal(&request.call, &org, after).await?;
     let live =
-        JournalStream { follower: reply.value, shutdown: api.shutdown.clone(), _place: place };
+        JournalStream { follower: reply.value, shutdown: api.shutdown.clone(), _permit: permit };
     let messages = stream::unfold(live, JournalStream::next).flat_map(stream::iter);
     let mut response =
         Sse::new(messages).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)).into_response();
@@ -88,7 +88,7 @@ struct JournalStream {
     follower: Follower,
     shutdown: CancellationToken,
     /// Counts toward the stream limit while the stream is open.
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl JournalStream {

@@ -26,8 +26,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     tag = "cluster",
     responses((status = 200, body = KeysView))
 )]
-async fn get_keys(State(api): State<Api>, ask: ReadRequest<()>) -> HandlerResult<KeysView> {
-    Ok(ApiResponse::of(api.service.keys(&ask.call).await?, KeysView::from))
+async fn get_keys(State(api): State<Api>, request: ReadRequest<()>) -> HandlerResult<KeysView> {
+    Ok(ApiResponse::of(api.service.keys(&request.call).await?, KeysView::from))
 }
 
 /// Counts encrypted secrets by the name of their encryption key. Reads every encrypted secret.
@@ -39,9 +39,9 @@ async fn get_keys(State(api): State<Api>, ask: ReadRequest<()>) -> HandlerResult
 )]
 async fn get_keys_in_use(
     State(api): State<Api>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<BTreeMap<String, u64>> {
-    Ok(ApiResponse::of(api.service.keys_in_use(&ask.call).await?, |keys| keys))
+    Ok(ApiResponse::of(api.service.keys_in_use(&request.call).await?, |keys| keys))
 }
 
 /// Makes this node's configured key the active encryption key, and rewraps every secret. If that key is
@@ -55,11 +55,11 @@ async fn get_keys_in_use(
 )]
 async fn rotate_keys(
     State(api): State<Api>,
-    order: WriteRequest<OptionalBody<RewrapOrder>>,
+    request: WriteRequest<OptionalBody<RewrapOrder>>,
 ) -> HandlerResult<RewrapView> {
-    let OptionalBody(RewrapOrder { rows_per_second }) = order.body;
-    let begun = api.service.rotate_keys(&order.call, rows_per_second).await?;
-    Ok(ApiResponse::of(begun, RewrapView::from))
+    let OptionalBody(RewrapOrder { rows_per_second }) = request.body;
+    let reply = api.service.rotate_keys(&request.call, rows_per_second).await?;
+    Ok(ApiResponse::of(reply, RewrapView::from))
 }
 
 /// Rewraps every secret that isn't encrypted with the latest version of the active encryption key.
@@ -72,9 +72,9 @@ async fn rotate_keys(
 )]
 async fn rewrap_keys(
     State(api): State<Api>,
-    order: WriteRequest<OptionalBody<RewrapOrder>>,
+    request: WriteRequest<OptionalBody<RewrapOrder>>,
 ) -> HandlerResult<RewrapView> {
-    let OptionalBody(RewrapOrder { rows_per_second }) = order.body;
-    let begun = api.service.rewrap_keys(&order.call, rows_per_second).await?;
-    Ok(ApiResponse::of(begun, RewrapView::from))
+    let OptionalBody(RewrapOrder { rows_per_second }) = request.body;
+    let reply = api.service.rewrap_keys(&request.call, rows_per_second).await?;
+    Ok(ApiResponse::of(reply, RewrapView::from))
 }

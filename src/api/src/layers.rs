@@ -17,7 +17,7 @@ use peat_gateway_control::refusals::FailedRequest;
 use super::Api;
 use super::auth::{DEVICES, authenticate};
 use super::etag_and_gzip::ResponseOptions;
-use super::metrics::known;
+use super::metrics::method_label;
 use super::origin::Origin;
 use super::problem::{self, Failed, Failure};
 use super::request_context::RequestContext;
@@ -47,14 +47,18 @@ fn request_id(request: &Request) -> String {
 /// the handler; then rejection counting, the problem document, the index header, and metrics.
 ///
 /// This is one function instead of a layer per step, because every layer is boxed and cloned for each request.
-pub(super) async fn surround(State(api): State<Api>, mut request: Request, next: Next) -> Response {
-    let began = Instant::now();
+pub(super) async fn middleware(
+    State(api): State<Api>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let start = Instant::now();
     let method = request.method().clone();
     let version = request.version();
-    let wishes = ResponseOptions::of(&request);
+    let options = ResponseOptions::of(&request);
     let route = request.extensions().get::<MatchedPath>().cloned();
     let origin = Origin::of(&request, &api.trusted_proxies.current());
-    let mut asker = RequestContext {
+    let mut context = RequestContext {
         caller: Caller::Anonymous,
         source: origin.source(),
         request_id: request_id(&request),
@@ -64,33 +68,33 @@ pub(super) async fn surround(State(api): State<Api>, mut request: Request, next:
         true => request.extract_parts().await.ok(),
         false => None,
     };
-    let answer = bound(&api, &method, async {
+    let handler = with_limits(&api, &method, async {
         let (mut parts, body) = request.into_parts();
-        asker.caller = match authenticate(&api, route.as_ref(), &parts, &origin).await {
+        context.caller = match authenticate(&api, route.as_ref(), &parts, &origin).await {
             Ok(caller) => caller,
             Err(error) => return Failure(error).into_response(),
         };
-        parts.extensions.insert(asker.clone());
+        parts.extensions.insert(context.clone());
         parts.extensions.insert(origin);
         next.run(Request::from_parts(parts, body)).await
     });
-    let mut response = answer.await;
-    if let Some((wishes, route)) = wishes.zip(route.as_ref()) {
-        response = wishes.apply(route.as_str(), response).await;
+    let mut response = handler.await;
+    if let Some((options, route)) = options.zip(route.as_ref()) {
+        response = options.apply(route.as_str(), response).await;
     }
     let status = response.status();
     let route = route.as_ref().map_or("unknown", MatchedPath::as_str);
     if let Some(Failed(error)) = response.extensions().get::<Failed>() {
         let failed = FailedRequest {
-            source: &asker.source,
-            caller: &asker.caller,
-            asked: format!("{} {route}", known(&method)),
+            source: &context.source,
+            caller: &context.caller,
+            asked: format!("{} {route}", method_label(&method)),
             is_device,
             formation: formation.as_ref().map(|Path((org, app))| (org.as_str(), app.as_str())),
         };
         api.service.note_failure(failed, error).await;
     }
-    response = problem::describe(response, &asker.request_id);
+    response = problem::describe(response, &context.request_id);
     let headers = response.headers_mut();
     protect(&method, headers);
     if !headers.contains_key(INDEX) {
@@ -107,17 +111,21 @@ pub(super) async fn surround(State(api): State<Api>, mut request: Request, next:
     if version <= Version::HTTP_11 && api.draining.is_cancelled() {
         headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
-    if let Ok(mut value) = HeaderValue::from_str(&asker.request_id) {
+    if let Ok(mut value) = HeaderValue::from_str(&context.request_id) {
         // Request IDs never repeat, so they stay out of HTTP/2's header table too.
         value.set_sensitive(true);
         headers.insert(REQUEST_ID, value);
     }
-    api.metrics.observe(route, &method, status, began.elapsed());
+    api.metrics.observe(route, &method, status, start.elapsed());
     response
 }
 
 /// Runs a handler within the node's capacity limits, and converts a panic into an internal error.
-async fn bound(api: &Api, method: &Method, handler: impl Future<Output = Response>) -> Response {
+async fn with_limits(
+    api: &Api,
+    method: &Method,
+    handler: impl Future<Output = Response>,
+) -> Response {
     let effect =
         if matches!(*method, Method::GET | Method::HEAD) { Effect::Read } else { Effect::Write };
     // Pinned here, so that the large future isn't copied into each future that wraps it.

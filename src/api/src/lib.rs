@@ -198,7 +198,7 @@ fn build(service: Service, settings: ApiSettings, shutdown: CancellationToken) -
     router
         .fallback(page::fallback)
         .method_not_allowed_fallback(problem::wrong_method)
-        .layer(from_fn_with_state(api.clone(), layers::surround))
+        .layer(from_fn_with_state(api.clone(), layers::middleware))
         .merge(page::routes())
         .with_state(api)
 }

@@ -23,19 +23,20 @@ pub(super) struct Limits {
 const CONNECTIONS_MAX: u64 = 8_192;
 /// File descriptors reserved for storage, other nodes, meshes and sinks. The node exits if the database can't
 /// open a file.
-const FILES_KEPT: u64 = 700;
+const FILES_RESERVED: u64 = 700;
 
 /// Returns the maximum number of client connections for the given open file limit.
-fn places(files: u64) -> usize {
-    let places = files.saturating_sub(FILES_KEPT).max(files / 4).clamp(1, CONNECTIONS_MAX);
-    usize::try_from(places).unwrap_or(usize::MAX)
+fn connection_limit(files: u64) -> usize {
+    let connection_limit =
+        files.saturating_sub(FILES_RESERVED).max(files / 4).clamp(1, CONNECTIONS_MAX);
+    usize::try_from(connection_limit).unwrap_or(usize::MAX)
 }
 
 impl Default for Limits {
     fn default() -> Self {
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         Self {
-            connections_max: places(files),
+            connections_max: connection_limit(files),
             first_request_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(120),
             keep_alive: Duration::from_secs(30),
@@ -50,7 +51,7 @@ mod tests {
     #[test]
     fn connection_limit_reserves_file_descriptors_for_other_components() {
         for (files, clients) in [(1024, 324), (256, 64), (4096, 3396), (1 << 20, 8192), (0, 1)] {
-            assert_eq!(places(files), clients, "{files} open files");
+            assert_eq!(connection_limit(files), clients, "{files} open files");
         }
     }
 }

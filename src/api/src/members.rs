@@ -34,11 +34,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 )]
 async fn add_member(
     State(api): State<Api>,
-    order: WriteRequest<Body<NewMember>>,
+    request: WriteRequest<Body<NewMember>>,
 ) -> HandlerResult<MembershipChangedView> {
-    let Body(NewMember { peer_address, learner_only }) = order.body;
+    let Body(NewMember { peer_address, learner_only }) = request.body;
     let add = MembershipOrder::Add { peer_address, learner_only };
-    let reply = api.service.change_members(&order.call, add, order.expected_revision).await?;
+    let reply = api.service.change_members(&request.call, add, request.expected_revision).await?;
     let membership = reply.value.membership;
     let location = format!("/cluster/members/{}", reply.value.node);
     Ok(ApiResponse::of(reply, MembershipChangedView::from).created(&location).tagged(membership))
@@ -56,12 +56,13 @@ async fn add_member(
 async fn promote_member(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: WriteRequest<OptionalBody<Promotion>>,
+    request: WriteRequest<OptionalBody<Promotion>>,
 ) -> HandlerResult<MembershipChangedView> {
     let node = node_id(&id)?;
-    let replaces = order.body.0.replaces.as_deref().map(node_id).transpose()?;
+    let replaces = request.body.0.replaces.as_deref().map(node_id).transpose()?;
     let promote = MembershipOrder::Promote { node, replaces };
-    let reply = api.service.change_members(&order.call, promote, order.expected_revision).await?;
+    let reply =
+        api.service.change_members(&request.call, promote, request.expected_revision).await?;
     let membership = reply.value.membership;
     Ok(ApiResponse::of(reply, MembershipChangedView::from).tagged(membership))
 }
@@ -78,13 +79,14 @@ async fn promote_member(
 async fn remove_member(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: WriteRequest<OptionalBody<Removal>>,
+    request: WriteRequest<OptionalBody<Removal>>,
 ) -> HandlerResult<MembershipChangedView> {
     let node = node_id(&id)?;
-    let OptionalBody(Removal { force, reason }) = order.body;
+    let OptionalBody(Removal { force, reason }) = request.body;
     let forced = force.then(|| reason.unwrap_or_default());
     let remove = MembershipOrder::Remove { node, forced };
-    let reply = api.service.change_members(&order.call, remove, order.expected_revision).await?;
+    let reply =
+        api.service.change_members(&request.call, remove, request.expected_revision).await?;
     let membership = reply.value.membership;
     Ok(ApiResponse::of(reply, MembershipChangedView::from).tagged(membership))
 }
@@ -99,18 +101,19 @@ async fn remove_member(
 )]
 async fn transfer_leadership(
     State(api): State<Api>,
-    order: WriteRequest<OptionalBody<Transfer>>,
+    request: WriteRequest<OptionalBody<Transfer>>,
 ) -> HandlerResult<MembershipChangedView> {
-    let to = order.body.0.to.as_deref().map(node_id).transpose()?;
+    let to = request.body.0.to.as_deref().map(node_id).transpose()?;
     let transfer = MembershipOrder::Transfer { to };
-    let reply = api.service.change_members(&order.call, transfer, order.expected_revision).await?;
+    let reply =
+        api.service.change_members(&request.call, transfer, request.expected_revision).await?;
     Ok(ApiResponse::of(reply, MembershipChangedView::from))
 }
 
 /// Bootstraps the cluster described by this node's configuration. For a node with `PEAT_BOOTSTRAP=wait`.
 #[utoipa::path(post, path = "/cluster/init", tag = "cluster", responses((status = 204)))]
-async fn init_cluster(State(api): State<Api>, order: WriteRequest<Empty>) -> HandlerResult<()> {
-    Ok(ApiResponse::nothing(api.service.found_cluster(&order.call).await?))
+async fn init_cluster(State(api): State<Api>, request: WriteRequest<Empty>) -> HandlerResult<()> {
+    Ok(ApiResponse::no_content(api.service.found_cluster(&request.call).await?))
 }
 
 /// Joins this node to a cluster. For a node with `PEAT_BOOTSTRAP=wait`.
@@ -123,8 +126,8 @@ async fn init_cluster(State(api): State<Api>, order: WriteRequest<Empty>) -> Han
 )]
 async fn join_cluster(
     State(api): State<Api>,
-    order: WriteRequest<Body<JoinRequest>>,
+    request: WriteRequest<Body<JoinRequest>>,
 ) -> HandlerResult<()> {
-    let Body(JoinRequest { addresses }) = order.body;
-    Ok(ApiResponse::nothing(api.service.join_cluster(&order.call, &addresses).await?))
+    let Body(JoinRequest { addresses }) = request.body;
+    Ok(ApiResponse::no_content(api.service.join_cluster(&request.call, &addresses).await?))
 }

@@ -82,7 +82,7 @@ impl Metrics {
 
     /// Records a completed request. `route` is a path template, so that clients can't create arbitrary series.
     pub(super) fn observe(&self, route: &str, method: &Method, status: StatusCode, took: Duration) {
-        let method = known(method);
+        let method = method_label(method);
         self.requests.with_label_values(&[route, method, status.as_str()]).inc();
         self.durations.with_label_values(&[route, method]).observe(took.as_secs_f64());
     }
@@ -124,7 +124,7 @@ impl Metrics {
 }
 
 /// Returns the name of a known method, or "other" for any other method that a client sends.
-pub(super) fn known(method: &Method) -> &str {
+pub(super) fn method_label(method: &Method) -> &str {
     match *method {
         Method::GET
         | Method::HEAD

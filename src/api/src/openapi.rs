@@ -9,7 +9,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::OpenApi as Document;
 
 use super::audit::action_names;
-use super::auth::is_for_anybody;
+use super::auth::is_public;
 use super::problem;
 use crate::shapes::problem::Problem;
 use crate::shapes::watch::WatchHello;
@@ -109,7 +109,7 @@ fn list_known_words(schemas: &mut Value) {
 
 /// Adds the common parameters, headers, security requirements and error responses.
 fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
-    let public = is_for_anybody(path);
+    let public = is_public(path);
     let mut parameters: Vec<Value> = PATH_PARAMETERS
         .iter()
         .filter(|(name, _)| path.contains(&format!("{{{name}}}")))
@@ -211,11 +211,11 @@ fn meaning(status: &str) -> &'static str {
     }
 }
 
-fn parameter(place: &str, name: &str, text: &str, schema: Value) -> Value {
+fn parameter(location: &str, name: &str, text: &str, schema: Value) -> Value {
     json!({
         "name": name,
-        "in": place,
-        "required": place == "path",
+        "in": location,
+        "required": location == "path",
         "description": text,
         "schema": schema,
     })

@@ -22,7 +22,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     ))
 }
 
-fn shown(reply: peat_gateway_control::Reply<Organization>) -> ApiResponse<OrganizationView> {
+fn respond(reply: peat_gateway_control::Reply<Organization>) -> ApiResponse<OrganizationView> {
     let revision = reply.value.revision;
     ApiResponse::of(reply, OrganizationView::from).tagged(revision)
 }
@@ -37,17 +37,17 @@ fn shown(reply: peat_gateway_control::Reply<Organization>) -> ApiResponse<Organi
 )]
 async fn list_organizations(
     State(api): State<Api>,
-    ask: ReadRequest<PageQuery>,
+    request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<OrganizationView>> {
-    let Paging { limit, cursor } = ask.parameters.try_into()?;
-    let reply = api.service.organizations(&ask.call, cursor.as_deref(), limit).await?;
+    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let reply = api.service.organizations(&request.call, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next =
         page.items.last().filter(|_| page.more).map(|last| {
             format!("/orgs?limit={limit}&cursor={}", cursor_after(last.org_id.as_str()))
         });
     Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(OrganizationView::from).collect())
-        .followed_by(next))
+        .with_next_page(next))
 }
 
 /// Creates an organization.
@@ -60,12 +60,13 @@ async fn list_organizations(
 )]
 async fn create_organization(
     State(api): State<Api>,
-    order: WriteRequest<Body<NewOrganization>>,
+    request: WriteRequest<Body<NewOrganization>>,
 ) -> HandlerResult<OrganizationView> {
-    let Body(NewOrganization { org_id, display_name, quotas }) = order.body;
+    let Body(NewOrganization { org_id, display_name, quotas }) = request.body;
     let quotas = quotas.unwrap_or_default().into();
-    let reply = api.service.create_organization(&order.call, &org_id, display_name, quotas).await?;
-    Ok(shown(reply).created(&format!("/orgs/{org_id}")))
+    let reply =
+        api.service.create_organization(&request.call, &org_id, display_name, quotas).await?;
+    Ok(respond(reply).created(&format!("/orgs/{org_id}")))
 }
 
 /// Returns an organization.
@@ -78,9 +79,9 @@ async fn create_organization(
 async fn get_organization(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<OrganizationView> {
-    Ok(shown(api.service.organization(&ask.call, &org).await?))
+    Ok(respond(api.service.organization(&request.call, &org).await?))
 }
 
 /// Updates an organization.
@@ -94,15 +95,15 @@ async fn get_organization(
 async fn update_organization(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<OrganizationPatch>>,
+    request: WriteRequest<Body<OrganizationPatch>>,
 ) -> HandlerResult<OrganizationView> {
-    let Body(OrganizationPatch { display_name, quotas }) = order.body;
+    let Body(OrganizationPatch { display_name, quotas }) = request.body;
     let quotas = quotas.unwrap_or_default().into();
     let reply = api
         .service
-        .update_organization(&order.call, &org, order.expected_revision, display_name, quotas)
+        .update_organization(&request.call, &org, request.expected_revision, display_name, quotas)
         .await?;
-    Ok(shown(reply))
+    Ok(respond(reply))
 }
 
 /// Deletes an organization with its formations, sinks, documents and journal. Its audit chain is retained.

@@ -52,7 +52,7 @@ impl Origin {
             Some(proxy) if forwarded && is_trusted(trusted, proxy) => Self {
                 address: Some(client(headers, trusted, proxy)),
                 forwarded,
-                private: spoke_tls(headers),
+                private: client_used_tls(headers),
             },
             _ => {
                 let local = !forwarded && connected.is_some_and(|address| address.is_loopback());
@@ -97,7 +97,7 @@ fn address(entry: &str) -> Option<IpAddr> {
 }
 
 /// Whether the proxy reports that the client used TLS. Only the last value, the proxy's own, is trusted.
-fn spoke_tls(headers: &HeaderMap) -> bool {
+fn client_used_tls(headers: &HeaderMap) -> bool {
     let value = headers.get_all(&FORWARDED_PROTO).iter().next_back();
     let protocol = value.and_then(|value| value.to_str().ok()?.rsplit(',').next());
     protocol.is_some_and(|protocol| protocol.trim().eq_ignore_ascii_case("https"))

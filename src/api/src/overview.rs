@@ -30,10 +30,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 #[utoipa::path(get, path = "/search", tag = "overview", params(SearchQuery), responses((status = 200, body = [SearchHit])))]
 async fn search(
     State(api): State<Api>,
-    ask: ReadRequest<SearchQuery>,
+    request: ReadRequest<SearchQuery>,
 ) -> HandlerResult<Vec<SearchHit>> {
     Ok(ApiResponse::of(
-        api.service.search(&ask.call, &ask.parameters.q.unwrap_or_default()).await?,
+        api.service.search(&request.call, &request.parameters.q.unwrap_or_default()).await?,
         |hits| hits,
     ))
 }
@@ -49,13 +49,15 @@ async fn search(
 async fn get_flow(
     State(api): State<Api>,
     uri: Uri,
-    ask: ReadRequest<(FlowQuery, PageQuery)>,
+    request: ReadRequest<(FlowQuery, PageQuery)>,
 ) -> HandlerResult<Vec<FlowSeries>> {
-    let (FlowQuery { org_id, since }, page) = ask.parameters;
+    let (FlowQuery { org_id, since }, page) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     let scope = Reach { org: org_id, app: None };
-    let reply =
-        api.service.flow(&ask.call, scope, since.unwrap_or(0), cursor.as_deref(), limit).await?;
+    let reply = api
+        .service
+        .flow(&request.call, scope, since.unwrap_or(0), cursor.as_deref(), limit)
+        .await?;
     Ok(paged(&uri, reply, |series| series.org_id.clone(), |series| series))
 }
 
@@ -71,11 +73,12 @@ async fn get_flow(
 async fn list_completeness(
     State(api): State<Api>,
     uri: Uri,
-    ask: ReadRequest<(ScopeQuery, PageQuery)>,
+    request: ReadRequest<(ScopeQuery, PageQuery)>,
 ) -> HandlerResult<Vec<FormationCompleteness>> {
-    let (scope, page) = ask.parameters;
+    let (scope, page) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
-    let reply = api.service.completeness(&ask.call, reach(scope), cursor.as_deref(), limit).await?;
+    let reply =
+        api.service.completeness(&request.call, reach(scope), cursor.as_deref(), limit).await?;
     Ok(paged(&uri, reply, |one| format!("{}/{}", one.org_id, one.app_id), |one| one))
 }
 
@@ -84,7 +87,7 @@ async fn list_completeness(
 async fn get_usage(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<Usage> {
-    Ok(ApiResponse::of(api.service.usage(&ask.call, &org).await?, |usage| usage))
+    Ok(ApiResponse::of(api.service.usage(&request.call, &org).await?, |usage| usage))
 }

@@ -32,16 +32,16 @@ async fn list_peers(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    ask: ReadRequest<PeersQuery>,
+    request: ReadRequest<PeersQuery>,
 ) -> HandlerResult<Vec<PeerView>> {
-    let cursor = decode_cursor(ask.parameters.cursor)?;
-    let limit = match ask.parameters.limit {
+    let cursor = decode_cursor(request.parameters.cursor)?;
+    let limit = match request.parameters.limit {
         None => PEERS_PER_FORMATION_MAX,
         limit => page_limit(limit)?,
     };
-    let reply = api.service.peers(&ask.call, (&org, &app), cursor, limit).await?;
-    let show = |met| PeerView::of(&app, met);
-    Ok(paged(&uri, reply, |met| met.peer.peer_id.clone(), show))
+    let reply = api.service.peers(&request.call, (&org, &app), cursor, limit).await?;
+    let to_view = |entry| PeerView::of(&app, entry);
+    Ok(paged(&uri, reply, |entry| entry.peer.peer_id.clone(), to_view))
 }
 
 /// Lists the certificates of all formations that the caller can read, by organization, formation and node ID.
@@ -55,16 +55,16 @@ async fn list_peers(
 async fn list_all_certificates(
     State(api): State<Api>,
     uri: Uri,
-    ask: ReadRequest<(ScopeQuery, DevicesQuery, PageQuery)>,
+    request: ReadRequest<(ScopeQuery, DevicesQuery, PageQuery)>,
 ) -> HandlerResult<Vec<DeviceView>> {
-    let (scope, DevicesQuery { name, expiring_within_ms }, page) = ask.parameters;
+    let (scope, DevicesQuery { name, expiring_within_ms }, page) = request.parameters;
     let page = Paging::try_from(page)?;
     let filter =
         DeviceFilter { name: name.unwrap_or_default().trim_start().to_owned(), expiring_within_ms };
     let reply = api
         .service
         .devices(
-            &ask.call,
+            &request.call,
             reach(scope),
             filter,
             Bookmark::read(page.cursor.as_deref()),

@@ -41,7 +41,7 @@ impl TrustedProxies {
         let fixed = self.current();
         loop {
             let (mut networks, mut problem) = (fixed.to_vec(), None);
-            for found in join_all(names.iter().map(|name| look_up(name))).await {
+            for found in join_all(names.iter().map(|name| resolve(name))).await {
                 match found {
                     Ok(addresses) => networks.extend(addresses),
                     Err(why) => problem = Some(why),
@@ -54,7 +54,7 @@ impl TrustedProxies {
     }
 }
 
-async fn look_up(name: &str) -> Result<Vec<Network>, String> {
+async fn resolve(name: &str) -> Result<Vec<Network>, String> {
     let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((name, 0))).await;
     match found.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(addresses) => Ok(addresses.map(|address| address.ip().into()).collect()),

@@ -114,7 +114,7 @@ pub(super) fn call(
     idempotency: Option<Idempotency>,
 ) -> Call {
     let RequestContext { caller, source, request_id } =
-        parts.extensions.remove().unwrap_or_else(RequestContext::nobody);
+        parts.extensions.remove().unwrap_or_else(RequestContext::anonymous);
     Call { caller, source, request_id, idempotency, reason: None, consistency }
 }
 

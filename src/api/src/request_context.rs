@@ -13,7 +13,7 @@ pub(super) struct RequestContext {
 
 impl RequestContext {
     /// Returns an anonymous context, for a request that did not pass through the authentication layer.
-    pub(super) fn nobody() -> Self {
+    pub(super) fn anonymous() -> Self {
         Self { caller: Caller::Anonymous, source: String::new(), request_id: String::new() }
     }
 }

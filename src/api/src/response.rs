@@ -25,14 +25,14 @@ pub(super) struct ApiResponse<T> {
 
 impl<T> ApiResponse<T> {
     /// Builds a response from a use case's result.
-    pub(super) fn of<V>(reply: Reply<V>, show: impl FnOnce(V) -> T) -> Self {
+    pub(super) fn of<V>(reply: Reply<V>, to_view: impl FnOnce(V) -> T) -> Self {
         let mut headers = HeaderMap::with_capacity(HEADERS);
         headers.insert(INDEX, reply.index.into());
-        Self { status: StatusCode::OK, value: Some(show(reply.value)), headers }
+        Self { status: StatusCode::OK, value: Some(to_view(reply.value)), headers }
     }
 
     /// Builds a 204 response with no body.
-    pub(super) fn nothing(reply: Reply<()>) -> Self {
+    pub(super) fn no_content(reply: Reply<()>) -> Self {
         let mut headers = HeaderMap::with_capacity(HEADERS);
         headers.insert(INDEX, reply.index.into());
         Self { status: StatusCode::NO_CONTENT, value: None, headers }
@@ -83,7 +83,7 @@ impl<T> ApiResponse<T> {
     }
 
     /// Adds a link to the next page, if there is one.
-    pub(super) fn followed_by(mut self, next: Option<String>) -> Self {
+    pub(super) fn with_next_page(mut self, next: Option<String>) -> Self {
         if let Some(next) = next {
             self.header(header::LINK, &format!("<{next}>; rel=\"next\""));
         }

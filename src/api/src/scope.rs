@@ -18,15 +18,16 @@ pub(super) fn paged<T, V>(
     uri: &Uri,
     reply: Reply<Page<T>>,
     key: impl Fn(&T) -> String,
-    show: impl Fn(T) -> V,
+    to_view: impl Fn(T) -> V,
 ) -> ApiResponse<Vec<V>> {
     let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
-        let asked = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+        let pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
         let query = form_urlencoded::Serializer::new(String::new())
-            .extend_pairs(asked.filter(|(name, _)| name != "cursor"))
+            .extend_pairs(pairs.filter(|(name, _)| name != "cursor"))
             .append_pair("cursor", &cursor_after(&key(last)))
             .finish();
         format!("{}?{query}", uri.path())
     });
-    ApiResponse::of(reply, |page| page.items.into_iter().map(show).collect()).followed_by(next)
+    ApiResponse::of(reply, |page| page.items.into_iter().map(to_view).collect())
+        .with_next_page(next)
 }

@@ -3,7 +3,7 @@
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 
 /// The content security policy for all responses except the UI page.
-pub(super) const NOTHING_LOADS: &str = "default-src 'none'; frame-ancestors 'none'";
+pub(super) const DENY_ALL_POLICY: &str = "default-src 'none'; frame-ancestors 'none'";
 
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-policy");
@@ -16,7 +16,7 @@ pub(super) fn protect(method: &Method, headers: &mut HeaderMap) {
     let mut add = |name: HeaderName, value| {
         headers.entry(name).or_insert(value);
     };
-    add(header::CONTENT_SECURITY_POLICY, const { HeaderValue::from_static(NOTHING_LOADS) });
+    add(header::CONTENT_SECURITY_POLICY, const { HeaderValue::from_static(DENY_ALL_POLICY) });
     add(header::X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });
     if method.is_safe() {
         add(RESOURCE_POLICY, const { HeaderValue::from_static("same-origin") });

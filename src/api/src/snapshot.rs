@@ -40,9 +40,12 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     tag = "cluster",
     responses((status = 200, body = Vec<u8>, content_type = "application/octet-stream"))
 )]
-async fn get_snapshot(State(api): State<Api>, ask: ReadRequest<()>) -> Result<Response, Failure> {
-    let place = api.service.capacity().snapshots.take()?;
-    let reply = api.service.save_snapshot(&ask.call).await?;
+async fn get_snapshot(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> Result<Response, Failure> {
+    let permit = api.service.capacity().snapshots.take()?;
+    let reply = api.service.save_snapshot(&request.call).await?;
     let index = reply.index;
     let (chunks, body) = mpsc::channel(CHUNKS_AHEAD);
     let to = Chunks {
@@ -51,7 +54,7 @@ async fn get_snapshot(State(api): State<Api>, ask: ReadRequest<()>) -> Result<Re
         runtime: Handle::current(),
         shutdown: api.shutdown.clone(),
     };
-    tokio::task::spawn_blocking(move || stream(reply.value, to, place));
+    tokio::task::spawn_blocking(move || stream(reply.value, to, permit));
     let mut response = Response::new(Body::from_stream(ReceiverStream::new(body)));
     let headers = response.headers_mut();
     headers.insert(INDEX, index.into());
@@ -66,7 +69,7 @@ async fn get_snapshot(State(api): State<Api>, ask: ReadRequest<()>) -> Result<Re
 
 /// Writes the snapshot into the body. A failure aborts the connection, because the status was
 /// already sent.
-fn stream(source: SnapshotSource, mut to: Chunks, _place: OwnedSemaphorePermit) {
+fn stream(source: SnapshotSource, mut to: Chunks, _permit: OwnedSemaphorePermit) {
     let index = source.index;
     match (source.write)(&mut to) {
         Ok(()) => {}

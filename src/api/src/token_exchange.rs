@@ -58,7 +58,7 @@ fn oauth_error(error: &str, code: &str, detail: &str) -> Response {
 
 /// Converts a rejection into an OAuth error. Server-side and limit errors keep their status and problem
 /// document, so that clients retry.
-fn refusal(error: Error, is_device_grant: bool) -> Response {
+fn error_response(error: Error, is_device_grant: bool) -> Response {
     let word = match (error.kind, &*error.code) {
         (_, "too_many_attempts") if is_device_grant => "slow_down",
         (
@@ -98,30 +98,31 @@ fn refusal(error: Error, is_device_grant: bool) -> Response {
 async fn exchange_token(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    Extension(asker): Extension<RequestContext>,
-    order: Result<WriteRequest<Form<ExchangeForm>>, Failure>,
+    Extension(context): Extension<RequestContext>,
+    request: Result<WriteRequest<Form<ExchangeForm>>, Failure>,
 ) -> Response {
-    let form = order.map(|order| order.body.0).map_err(|Failure(error)| error);
+    let form = request.map(|request| request.body.0).map_err(|Failure(error)| error);
     let is_device_grant = form.as_ref().is_ok_and(|form| form.grant_type == DEVICE_GRANT);
     let exchange = async {
         let (applicant, proof) = form
-            .and_then(|form| form.applicant(&org, &app, (&asker.source, &asker.request_id)))
-            .inspect_err(|_| api.service.device_refused(&asker.source, &org))?;
+            .and_then(|form| form.applicant(&org, &app, (&context.source, &context.request_id)))
+            .inspect_err(|_| api.service.device_refused(&context.source, &org))?;
         let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
         let word = match value {
             Admission::Enrolled(enrolled) => {
-                let shown = ApiResponse::of(Reply { value: *enrolled, index }, ExchangedView::from);
-                return Ok(shown.secret().into_response());
+                let response =
+                    ApiResponse::of(Reply { value: *enrolled, index }, ExchangedView::from);
+                return Ok(response.secret().into_response());
             }
-            Admission::Waiting(request) => {
-                check_not_denied(&request).map(|()| "authorization_pending")?
+            Admission::Waiting(pending) => {
+                check_not_denied(&pending).map(|()| "authorization_pending")?
             }
             Admission::Unapproved { slow_down: false } => "authorization_pending",
             Admission::Unapproved { slow_down: true } => "slow_down",
         };
         Ok(oauth_error(word, word, "the device has not been approved yet; retry later"))
     };
-    exchange.await.unwrap_or_else(|error| refusal(error, is_device_grant))
+    exchange.await.unwrap_or_else(|error| error_response(error, is_device_grant))
 }
 
 /// Returns a device code, which a device without a keyboard displays to a user. The device then polls `enroll`
@@ -136,12 +137,12 @@ async fn exchange_token(
 async fn begin_device_enrollment(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    order: WriteRequest<Form<DeviceEnrollmentForm>>,
+    request: WriteRequest<Form<DeviceEnrollmentForm>>,
 ) -> HandlerResult<DeviceCode> {
-    let idp_id = given(&order.body.0.idp_id);
+    let idp_id = given(&request.body.0.idp_id);
     let reply = api
         .service
-        .device_code_for_enrollment(&order.call.source, (&org, &app), idp_id.as_deref())
+        .device_code_for_enrollment(&request.call.source, (&org, &app), idp_id.as_deref())
         .await?;
     Ok(ApiResponse::of(reply, |code| code).secret())
 }

@@ -30,14 +30,14 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn create_token(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<TokenBody>>,
+    request: WriteRequest<Body<TokenBody>>,
 ) -> HandlerResult<TokenView> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let new = body.parse()?;
     let reply = api.service.create_token(&call, &org, new).await?;
     let location = format!("/orgs/{org}/tokens/{}", reply.value.token.token_id);
-    let shown = ApiResponse::of(reply, TokenView::from);
-    Ok(shown.created(&location).secret())
+    let response = ApiResponse::of(reply, TokenView::from);
+    Ok(response.created(&location).secret())
 }
 
 /// Lists a formation's enrollment tokens, without their secrets.
@@ -51,17 +51,17 @@ async fn create_token(
 async fn list_tokens(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    ask: ReadRequest<PageQuery>,
+    request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<TokenView>> {
-    let Paging { limit, cursor } = ask.parameters.try_into()?;
-    let reply = api.service.tokens(&ask.call, &org, &app, cursor.as_deref(), limit).await?;
+    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let reply = api.service.tokens(&request.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.token_id.as_str());
         format!("/orgs/{org}/formations/{app}/tokens?limit={limit}&cursor={cursor}")
     });
-    let shown = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
-    Ok(shown.followed_by(next))
+    let response = ApiResponse::of(reply, |page| page.items.into_iter().map(Into::into).collect());
+    Ok(response.with_next_page(next))
 }
 
 /// Returns an enrollment token, without its secret.
@@ -74,9 +74,9 @@ async fn list_tokens(
 async fn get_token(
     State(api): State<Api>,
     Ids((org, token)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<TokenView> {
-    Ok(ApiResponse::of(api.service.token(&ask.call, &org, &token).await?, Into::into))
+    Ok(ApiResponse::of(api.service.token(&request.call, &org, &token).await?, Into::into))
 }
 
 /// Revokes an enrollment token, so that no more devices can enroll with it. Enrolled devices keep their
@@ -90,9 +90,9 @@ async fn get_token(
 async fn revoke_token(
     State(api): State<Api>,
     Ids((org, token)): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<TokenView> {
-    Ok(ApiResponse::of(api.service.revoke_token(&order.call, &org, &token).await?, Into::into))
+    Ok(ApiResponse::of(api.service.revoke_token(&request.call, &org, &token).await?, Into::into))
 }
 
 /// Deletes an enrollment token.
@@ -105,7 +105,7 @@ async fn revoke_token(
 async fn delete_token(
     State(api): State<Api>,
     Ids((org, token)): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::nothing(api.service.delete_token(&order.call, &org, &token).await?))
+    Ok(ApiResponse::no_content(api.service.delete_token(&request.call, &org, &token).await?))
 }

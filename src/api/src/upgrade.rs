@@ -25,9 +25,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 )]
 async fn finish_upgrade(
     State(api): State<Api>,
-    order: WriteRequest<OptionalBody<UpgradeOrder>>,
+    request: WriteRequest<OptionalBody<UpgradeOrder>>,
 ) -> HandlerResult<RaisedView> {
-    let OptionalBody(UpgradeOrder { without }) = order.body;
+    let OptionalBody(UpgradeOrder { without }) = request.body;
     let without = without.iter().map(|id| node_id(id)).collect::<Result<_, _>>()?;
-    Ok(ApiResponse::of(api.service.finish_upgrade(&order.call, without).await?, RaisedView::from))
+    Ok(ApiResponse::of(api.service.finish_upgrade(&request.call, without).await?, RaisedView::from))
 }

@@ -17,25 +17,25 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list_vitals)).routes(routes!(list_backups, back_up_now))
 }
 
-fn shown<T, V>(survey: Survey<T>, view: fn(AskedMember, Option<T>) -> V) -> ApiResponse<Vec<V>> {
-    let show = |MemberAnswer { node_id, name, answer }: MemberAnswer<T>| {
+fn respond<T, V>(survey: Survey<T>, view: fn(AskedMember, Option<T>) -> V) -> ApiResponse<Vec<V>> {
+    let to_view = |MemberAnswer { node_id, name, answer }: MemberAnswer<T>| {
         let problem = answer.as_ref().err().cloned();
         view(AskedMember { node_id: node_id.to_string(), name, problem }, answer.ok())
     };
-    ApiResponse::of(survey, |members| members.into_iter().map(show).collect())
+    ApiResponse::of(survey, |members| members.into_iter().map(to_view).collect())
 }
 
-fn shown_backups(survey: Survey<Option<BackupStatus>>) -> ApiResponse<Vec<MemberBackups>> {
-    shown(survey, |member, backups| MemberBackups { member, backups: backups.flatten() })
+fn respond_with_backups(survey: Survey<Option<BackupStatus>>) -> ApiResponse<Vec<MemberBackups>> {
+    respond(survey, |member, backups| MemberBackups { member, backups: backups.flatten() })
 }
 
 /// Returns each member's uptime, disk, clock and certificates. Does not require a quorum.
 #[utoipa::path(get, path = "/cluster/vitals", tag = "cluster", responses((status = 200, body = [MemberVitals])))]
 async fn list_vitals(
     State(api): State<Api>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<Vec<MemberVitals>> {
-    Ok(shown(api.service.vitals(&ask.call).await?, |member, vitals| MemberVitals {
+    Ok(respond(api.service.vitals(&request.call).await?, |member, vitals| MemberVitals {
         member,
         vitals,
     }))
@@ -45,9 +45,9 @@ async fn list_vitals(
 #[utoipa::path(get, path = "/cluster/backups", tag = "cluster", responses((status = 200, body = [MemberBackups])))]
 async fn list_backups(
     State(api): State<Api>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<Vec<MemberBackups>> {
-    Ok(shown_backups(api.service.backups(&ask.call).await?))
+    Ok(respond_with_backups(api.service.backups(&request.call).await?))
 }
 
 /// Saves a snapshot on each member that has a backup directory.
@@ -61,7 +61,8 @@ async fn list_backups(
 )]
 async fn back_up_now(
     State(api): State<Api>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<Vec<MemberBackups>> {
-    Ok(shown_backups(api.service.back_up_now(&order.call).await?).with_status(StatusCode::ACCEPTED))
+    Ok(respond_with_backups(api.service.back_up_now(&request.call).await?)
+        .with_status(StatusCode::ACCEPTED))
 }

@@ -51,21 +51,21 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn watch(
     State(api): State<Api>,
     headers: HeaderMap,
-    ask: ReadRequest<WatchQuery>,
+    request: ReadRequest<WatchQuery>,
 ) -> Result<Response, Failure> {
-    let WatchQuery { topics, org_id, after } = ask.parameters;
+    let WatchQuery { topics, org_id, after } = request.parameters;
     let after = last_event_id(&headers, "a log index")?.or(after);
     let topics = topics.map_or_else(|| query::Topic::ALL.to_vec(), |list| list.0);
     let topics = topics.into_iter().map(topic).collect();
-    let place = api.service.capacity().watchers.take()?;
+    let permit = api.service.capacity().watchers.take()?;
     let Reply { value: watcher, index } =
-        api.service.watch(ask.call, Reach { org: org_id, app: None }, topics, after).await?;
+        api.service.watch(request.call, Reach { org: org_id, app: None }, topics, after).await?;
     let hello = hello(&api, index).await?;
     let first = Event::default().event("hello").id(watcher.position().to_string()).json_data(hello);
     let (outlet, news) = mpsc::channel(QUEUED_MAX);
     tokio::spawn(async move {
         api.shutdown.run_until_cancelled(Box::pin(watcher.run(outlet))).await;
-        drop(place);
+        drop(permit);
     });
     let messages = stream::iter([first]).chain(ReceiverStream::new(news).map(message));
     let mut response =

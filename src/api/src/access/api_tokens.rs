@@ -23,8 +23,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 fn with_secret(reply: Reply<MadeApiToken>) -> ApiResponse<ApiTokenView> {
     let revision = reply.value.0.stamp.revision;
-    let shown = ApiResponse::of(reply, ApiTokenView::from);
-    shown.tagged(revision).secret()
+    let response = ApiResponse::of(reply, ApiTokenView::from);
+    response.tagged(revision).secret()
 }
 
 /// Lists API tokens, without their secrets.
@@ -37,11 +37,11 @@ fn with_secret(reply: Reply<MadeApiToken>) -> ApiResponse<ApiTokenView> {
 )]
 async fn list_api_tokens(
     State(api): State<Api>,
-    ask: ReadRequest<(OwnerQuery, PageQuery)>,
+    request: ReadRequest<(OwnerQuery, PageQuery)>,
 ) -> HandlerResult<Vec<ApiTokenView>> {
-    let (owner, page) = ask.parameters;
+    let (owner, page) = request.parameters;
     let listing = listing::parse(owner, page)?;
-    let reply = api.service.api_tokens(&ask.call, &listing).await?;
+    let reply = api.service.api_tokens(&request.call, &listing).await?;
     Ok(listing::page("/access/tokens", &listing, reply, |token| token.id.clone()))
 }
 
@@ -55,9 +55,9 @@ async fn list_api_tokens(
 )]
 async fn create_api_token(
     State(api): State<Api>,
-    order: WriteRequest<Body<ApiTokenBody>>,
+    request: WriteRequest<Body<ApiTokenBody>>,
 ) -> HandlerResult<ApiTokenView> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let new = NewApiToken {
         grant: grants::grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?,
         name: body.name,
@@ -80,9 +80,9 @@ async fn create_api_token(
 async fn rotate_api_token(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: WriteRequest<OptionalBody<ApiTokenRotation>>,
+    request: WriteRequest<OptionalBody<ApiTokenRotation>>,
 ) -> HandlerResult<ApiTokenView> {
-    let WriteRequest { call, body: OptionalBody(body), expected_revision, .. } = order;
+    let WriteRequest { call, body: OptionalBody(body), expected_revision, .. } = request;
     let rotated = api.service.rotate_api_token(
         &call,
         &id,
@@ -103,7 +103,7 @@ async fn rotate_api_token(
 async fn delete_api_token(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::nothing(api.service.delete_api_token(&order.call, &id).await?))
+    Ok(ApiResponse::no_content(api.service.delete_api_token(&request.call, &id).await?))
 }

@@ -27,9 +27,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn get_two_person_rule(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<TwoPersonRule> {
-    Ok(ApiResponse::of(api.service.two_person_rule(&ask.call, &org).await?, |enabled| {
+    Ok(ApiResponse::of(api.service.two_person_rule(&request.call, &org).await?, |enabled| {
         TwoPersonRule { enabled }
     }))
 }
@@ -45,9 +45,10 @@ async fn get_two_person_rule(
 async fn set_two_person_rule(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<TwoPersonRule>>,
+    request: WriteRequest<Body<TwoPersonRule>>,
 ) -> HandlerResult<TwoPersonRule> {
-    let reply = api.service.set_two_person_rule(&order.call, &org, order.body.0.enabled).await?;
+    let reply =
+        api.service.set_two_person_rule(&request.call, &org, request.body.0.enabled).await?;
     Ok(ApiResponse::of(reply, |enabled| TwoPersonRule { enabled }))
 }
 
@@ -61,9 +62,9 @@ async fn set_two_person_rule(
 async fn list_approvals(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<Vec<ApprovalView>> {
-    Ok(ApiResponse::of(api.service.approvals(&ask.call, &org).await?, |open| {
+    Ok(ApiResponse::of(api.service.approvals(&request.call, &org).await?, |open| {
         open.into_iter().map(Into::into).collect()
     }))
 }
@@ -79,9 +80,9 @@ async fn list_approvals(
 async fn request_approval(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<ActApprovalBody>>,
+    request: WriteRequest<Body<ActApprovalBody>>,
 ) -> HandlerResult<ApprovalView> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let reply = api.service.request_approval(&call, &org, body.act.read()?, body.reason).await?;
     let location = format!("/orgs/{org}/approvals/{}", reply.value.id.id);
     Ok(ApiResponse::of(reply, Into::into).created(&location))
@@ -97,9 +98,9 @@ async fn request_approval(
 async fn approve_act(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<ApprovalView> {
-    Ok(ApiResponse::of(api.service.approve_act(&order.call, &org, &id).await?, Into::into))
+    Ok(ApiResponse::of(api.service.approve_act(&request.call, &org, &id).await?, Into::into))
 }
 
 /// Withdraws or denies an approval request.
@@ -112,7 +113,7 @@ async fn approve_act(
 async fn delete_approval(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::nothing(api.service.delete_approval(&order.call, &org, &id).await?))
+    Ok(ApiResponse::no_content(api.service.delete_approval(&request.call, &org, &id).await?))
 }

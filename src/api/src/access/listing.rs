@@ -29,5 +29,6 @@ pub(super) fn page<T, V: From<T>>(
             cursor_after(&id(last).to_string())
         )
     });
-    ApiResponse::of(reply, |page| page.items.into_iter().map(V::from).collect()).followed_by(next)
+    ApiResponse::of(reply, |page| page.items.into_iter().map(V::from).collect())
+        .with_next_page(next)
 }

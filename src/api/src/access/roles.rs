@@ -46,11 +46,11 @@ async fn list_roles(_: ReadRequest<()>) -> Json<Vec<RoleView>> {
 )]
 async fn list_bindings(
     State(api): State<Api>,
-    ask: ReadRequest<(OwnerQuery, PageQuery)>,
+    request: ReadRequest<(OwnerQuery, PageQuery)>,
 ) -> HandlerResult<Vec<BindingView>> {
-    let (owner, page) = ask.parameters;
+    let (owner, page) = request.parameters;
     let listing = listing::parse(owner, page)?;
-    let reply = api.service.role_bindings(&ask.call, &listing).await?;
+    let reply = api.service.role_bindings(&request.call, &listing).await?;
     Ok(listing::page("/access/bindings", &listing, reply, RoleBinding::id))
 }
 
@@ -64,9 +64,9 @@ async fn list_bindings(
 )]
 async fn create_binding(
     State(api): State<Api>,
-    order: WriteRequest<Body<BindingBody>>,
+    request: WriteRequest<Body<BindingBody>>,
 ) -> HandlerResult<BindingView> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let grant = grants::grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?;
     let provider = ScopedId::parse(body.subject.provider.trim())
         .map_err(invalid("invalid_provider", "/subject/provider"))?;
@@ -95,9 +95,9 @@ async fn create_binding(
 async fn delete_binding(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::nothing(api.service.withdraw_role(&order.call, &id).await?))
+    Ok(ApiResponse::no_content(api.service.withdraw_role(&request.call, &id).await?))
 }
 
 /// Checks whether a user has a permission, and explains why. Makes no changes.
@@ -110,12 +110,12 @@ async fn delete_binding(
 )]
 async fn check_access(
     State(api): State<Api>,
-    order: WriteRequest<Body<AccessQuestion>>,
+    request: WriteRequest<Body<AccessQuestion>>,
 ) -> HandlerResult<AccessVerdict> {
-    let WriteRequest { call, body: Body(body), .. } = order;
-    let question = body.parse()?;
-    let operation = question.operation;
-    Ok(ApiResponse::of(api.service.try_out(&call, question).await?, |verdict| {
+    let WriteRequest { call, body: Body(body), .. } = request;
+    let check = body.parse()?;
+    let operation = check.operation;
+    Ok(ApiResponse::of(api.service.try_out(&call, check).await?, |verdict| {
         AccessVerdict::of(operation, verdict)
     }))
 }

@@ -35,9 +35,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn get_session(
     State(api): State<Api>,
     headers: HeaderMap,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<SessionView> {
-    let reply = Reply { value: ask.call.caller, index: api.service.applied_index() };
+    let reply = Reply { value: request.call.caller, index: api.service.applied_index() };
     Ok(ApiResponse::of(reply, |caller| SessionView::of(&caller, !headers.contains_key(BACKGROUND)))
         .secret())
 }
@@ -53,10 +53,12 @@ async fn create_session(
     State(api): State<Api>,
     Extension(origin): Extension<Origin>,
     headers: HeaderMap,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<SessionView> {
-    let reply =
-        api.service.exchange_for_session(&order.call, bearer(&headers).unwrap_or_default()).await?;
+    let reply = api
+        .service
+        .exchange_for_session(&request.call, bearer(&headers).unwrap_or_default())
+        .await?;
     let cookie = cookie::set(&reply.value, &origin);
     let since = Consistency { stale: true, min_index: reply.index, max_staleness: None };
     let caller = api.service.identify(&api.credential(reply.value.clone(), &origin), since).await?;
@@ -76,10 +78,11 @@ async fn create_session(
 async fn delete_session(
     State(api): State<Api>,
     Extension(origin): Extension<Origin>,
-    order: WriteRequest<OptionalBody<SignOutBody>>,
+    request: WriteRequest<OptionalBody<SignOutBody>>,
 ) -> HandlerResult<()> {
-    let reply = api.service.sign_out(&order.call, order.body.0.everywhere == Some(true)).await?;
-    Ok(ApiResponse::nothing(reply).with_cookie(&cookie::clear(&origin)))
+    let reply =
+        api.service.sign_out(&request.call, request.body.0.everywhere == Some(true)).await?;
+    Ok(ApiResponse::no_content(reply).with_cookie(&cookie::clear(&origin)))
 }
 
 /// Lists the active sessions and their principals.
@@ -92,13 +95,13 @@ async fn delete_session(
 )]
 async fn list_sessions(
     State(api): State<Api>,
-    ask: ReadRequest<(MineQuery, OwnerQuery, PageQuery)>,
+    request: ReadRequest<(MineQuery, OwnerQuery, PageQuery)>,
 ) -> HandlerResult<Vec<OpenSessionView>> {
-    let (MineQuery { mine }, owner, page) = ask.parameters;
+    let (MineQuery { mine }, owner, page) = request.parameters;
     let listing = listing::parse(owner, page)?;
     let reply = match mine {
-        Some(true) => api.service.own_sessions(&ask.call).await?,
-        _ => api.service.sessions(&ask.call, &listing).await?,
+        Some(true) => api.service.own_sessions(&request.call).await?,
+        _ => api.service.sessions(&request.call, &listing).await?,
     };
     Ok(listing::page("/access/sessions", &listing, reply, |session| session.id.clone()))
 }
@@ -113,7 +116,7 @@ async fn list_sessions(
 async fn end_session(
     State(api): State<Api>,
     Ids(id): Ids<String>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::nothing(api.service.end_session(&order.call, &id).await?))
+    Ok(ApiResponse::no_content(api.service.end_session(&request.call, &id).await?))
 }

@@ -17,7 +17,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     for_both_chains(routes!(get_audit_forwarding, set_audit_forwarding, end_audit_forwarding))
 }
 
-fn shown(reply: Reply<ForwardingStatus>) -> ApiResponse<ForwardingAnswer> {
+fn respond(reply: Reply<ForwardingStatus>) -> ApiResponse<ForwardingAnswer> {
     ApiResponse::of(reply, ForwardingAnswer::from)
 }
 
@@ -31,9 +31,9 @@ fn shown(reply: Reply<ForwardingStatus>) -> ApiResponse<ForwardingAnswer> {
 async fn get_audit_forwarding(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<ForwardingAnswer> {
-    Ok(shown(api.service.forwarding(&ask.call, path.org_id.as_deref()).await?))
+    Ok(respond(api.service.forwarding(&request.call, path.org_id.as_deref()).await?))
 }
 
 /// Forwards the audit chain, starting with its first entry. Replacing existing settings keeps the position.
@@ -47,17 +47,18 @@ async fn get_audit_forwarding(
 async fn set_audit_forwarding(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    order: WriteRequest<Body<ForwardingBody>>,
+    request: WriteRequest<Body<ForwardingBody>>,
 ) -> HandlerResult<ForwardingAnswer> {
-    let Body(ForwardingBody { sink_type, credentials, checkpoints_only, all_chains }) = order.body;
+    let Body(ForwardingBody { sink_type, credentials, checkpoints_only, all_chains }) =
+        request.body;
     let settings =
         ForwardingSettings { sink_type: sink_type.stored(), checkpoints_only, all_chains };
     let (org, credentials) = (path.org_id.as_deref(), credentials.map(Into::into));
     let reply = api
         .service
-        .set_forwarding(&order.call, org, settings, credentials, order.expected_revision)
+        .set_forwarding(&request.call, org, settings, credentials, request.expected_revision)
         .await?;
-    Ok(shown(reply).secret())
+    Ok(respond(reply).secret())
 }
 
 /// Stops forwarding the audit chain, and deletes the forwarding credentials and positions.
@@ -65,10 +66,10 @@ async fn set_audit_forwarding(
 async fn end_audit_forwarding(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
     let org = path.org_id.as_deref();
-    Ok(ApiResponse::nothing(
-        api.service.end_forwarding(&order.call, org, order.expected_revision).await?,
+    Ok(ApiResponse::no_content(
+        api.service.end_forwarding(&request.call, org, request.expected_revision).await?,
     ))
 }

@@ -68,9 +68,9 @@ pub(super) fn action_names() -> Vec<String> {
 async fn get_audit_entry(
     State(api): State<Api>,
     Ids(path): Ids<EntryPath>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<AuditEntryView> {
-    let reply = api.service.audit_entry(&ask.call, path.org_id.as_deref(), path.number).await?;
+    let reply = api.service.audit_entry(&request.call, path.org_id.as_deref(), path.number).await?;
     Ok(ApiResponse::of(reply, |entry| entry))
 }
 
@@ -84,9 +84,9 @@ async fn get_audit_entry(
 async fn get_audit_status(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<ChainStatusView> {
-    let reply = api.service.audit_status(&ask.call, path.org_id.as_deref()).await?;
+    let reply = api.service.audit_status(&request.call, path.org_id.as_deref()).await?;
     Ok(ApiResponse::of(reply, ChainStatusView::from))
 }
 
@@ -101,9 +101,9 @@ async fn get_audit_status(
 async fn verify_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<ReportView> {
-    let reply = api.service.verify_audit(&ask.call, path.org_id.as_deref()).await?;
+    let reply = api.service.verify_audit(&request.call, path.org_id.as_deref()).await?;
     Ok(ApiResponse::of(reply, ReportView::from))
 }
 
@@ -118,10 +118,10 @@ async fn verify_audit(
 async fn sign_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<AuditEntryView> {
     Ok(ApiResponse::of(
-        api.service.sign_audit(&order.call, path.org_id.as_deref()).await?,
+        api.service.sign_audit(&request.call, path.org_id.as_deref()).await?,
         |entry| entry,
     ))
 }
@@ -137,10 +137,10 @@ async fn sign_audit(
 async fn get_admission(
     State(api): State<Api>,
     Ids((org, app, node)): Ids<(String, String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<DeviceAdmission> {
     Ok(ApiResponse::of(
-        api.service.device_admission(&ask.call, (&org, &app), &node).await?,
+        api.service.device_admission(&request.call, (&org, &app), &node).await?,
         |admission| admission,
     ))
 }

@@ -63,8 +63,8 @@ fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
 }
 
 /// Parses an action. A misspelled one is rejected, because an empty result would suggest it never occurred.
-fn action(typed: &str) -> Result<AuditAction, Error> {
-    let word = trim(typed).to_lowercase().replace([' ', '-'], "_");
+fn action(text: &str) -> Result<AuditAction, Error> {
+    let word = trim(text).to_lowercase().replace([' ', '-'], "_");
     let known = actions().map(|(_, action)| action).find(|action| action_word(*action) == word);
     known.ok_or_else(|| {
         invalid_parameter("action", &format!("must be one of {}", action_names().join(", ")))
@@ -75,10 +75,10 @@ fn views(AuditPage { chain, entries, .. }: AuditPage) -> impl Iterator<Item = Au
     entries.into_iter().map(move |entry| AuditEntryView::of(chain.as_ref(), entry))
 }
 
-fn shown(uri: &Uri, reply: Reply<AuditPage>) -> ApiResponse<Vec<AuditEntryView>> {
+fn respond(uri: &Uri, reply: Reply<AuditPage>) -> ApiResponse<Vec<AuditEntryView>> {
     let left = &reply.value.left;
     let next = (!left.is_empty()).then(|| next_page_url(uri, "before", left.end));
-    ApiResponse::of(reply, |page| views(page).collect()).followed_by(next)
+    ApiResponse::of(reply, |page| views(page).collect()).with_next_page(next)
 }
 
 /// Searches the audit chain, newest entry first.
@@ -93,11 +93,14 @@ async fn get_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
     uri: Uri,
-    ask: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
+    request: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
 ) -> HandlerResult<Vec<AuditEntryView>> {
-    let (search, AuditLimitQuery { limit }) = ask.parameters;
+    let (search, AuditLimitQuery { limit }) = request.parameters;
     let (search, limit) = (parse_search(search)?, page_limit(limit)?);
-    Ok(shown(&uri, api.service.audit(&ask.call, path.org_id.as_deref(), search, limit).await?))
+    Ok(respond(
+        &uri,
+        api.service.audit(&request.call, path.org_id.as_deref(), search, limit).await?,
+    ))
 }
 
 /// Counts the entries that match a search.
@@ -114,10 +117,10 @@ async fn get_audit(
 async fn count_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: ReadRequest<AuditSearchQuery>,
+    request: ReadRequest<AuditSearchQuery>,
 ) -> HandlerResult<AuditCountView> {
-    let (org, search) = (path.org_id.as_deref(), parse_search(ask.parameters)?);
-    let reply = api.service.count_audit(&ask.call, org, search, COUNTED_ENTRIES_MAX).await?;
+    let (org, search) = (path.org_id.as_deref(), parse_search(request.parameters)?);
+    let reply = api.service.count_audit(&request.call, org, search, COUNTED_ENTRIES_MAX).await?;
     Ok(ApiResponse::of(reply, AuditCountView::from))
 }
 
@@ -134,11 +137,11 @@ async fn get_refused_devices(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     uri: Uri,
-    ask: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
+    request: ReadRequest<(AuditSearchQuery, AuditLimitQuery)>,
 ) -> HandlerResult<Vec<AuditEntryView>> {
-    let (search, AuditLimitQuery { limit }) = ask.parameters;
+    let (search, AuditLimitQuery { limit }) = request.parameters;
     let (search, limit) = (parse_search(search)?, page_limit(limit)?);
-    Ok(shown(&uri, api.service.refused_devices(&ask.call, &org, search, limit).await?))
+    Ok(respond(&uri, api.service.refused_devices(&request.call, &org, search, limit).await?))
 }
 
 /// Streams the matching entries as a file, oldest first. A failure during streaming aborts the connection.
@@ -152,15 +155,17 @@ async fn get_refused_devices(
 async fn export_audit(
     State(api): State<Api>,
     Ids(path): Ids<ChainPath>,
-    ask: ReadRequest<(AuditSearchQuery, AuditFormatQuery)>,
+    request: ReadRequest<(AuditSearchQuery, AuditFormatQuery)>,
 ) -> Result<Response, Failure> {
-    let (org, (search, AuditFormatQuery { format })) = (path.org_id.as_deref(), ask.parameters);
+    let (org, (search, AuditFormatQuery { format })) = (path.org_id.as_deref(), request.parameters);
     let (search, format) = (parse_search(search)?, format.unwrap_or(ExportFormat::Jsonl));
-    let place = api.service.capacity().streams.take()?;
-    let Reply { value: export, index } = api.service.export_audit(&ask.call, org, search).await?;
-    let parts = stream::try_unfold((export, place), move |(mut export, place)| async move {
+    let permit = api.service.capacity().streams.take()?;
+    let Reply { value: export, index } =
+        api.service.export_audit(&request.call, org, search).await?;
+    let parts = stream::try_unfold((export, permit), move |(mut export, permit)| async move {
         let page = export.next().await.map_err(io::Error::other)?;
-        page.map(|page| format.lines(views(page)).map(|lines| (lines, (export, place)))).transpose()
+        page.map(|page| format.lines(views(page)).map(|lines| (lines, (export, permit))))
+            .transpose()
     });
     let (media_type, extension, preamble) = format.framing();
     let name = format!("audit-{}-{index}.{extension}", org.unwrap_or(CLUSTER_CHAIN));

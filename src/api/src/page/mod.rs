@@ -33,12 +33,12 @@ pub(super) async fn fallback(method: Method, uri: Uri, headers: HeaderMap) -> Re
     problem::unknown_path().await.into_response()
 }
 
-async fn page(State(api): State<Api>, uri: Uri, asked: HeaderMap) -> Response {
+async fn page(State(api): State<Api>, uri: Uri, request_headers: HeaderMap) -> Response {
     let reading = tokio::task::spawn_blocking(move || {
         api.ui.asset(uri.path().strip_prefix(ROOT).unwrap_or_default())
     });
     let mut response = match reading.await.unwrap_or_else(|panic| Err(panic.into())) {
-        Ok(asset) => answer(asset, &asked),
+        Ok(asset) => respond(asset, &request_headers),
         Err(error) => {
             let text = format!(
                 "failed to read the UI in PEAT_UI_DIR: {error}; build the UI there, or unset the variable\n"
@@ -50,11 +50,12 @@ async fn page(State(api): State<Api>, uri: Uri, asked: HeaderMap) -> Response {
     response
 }
 
-fn answer(asset: Asset, asked: &HeaderMap) -> Response {
+fn respond(asset: Asset, request_headers: &HeaderMap) -> Response {
     // The tag is weak because all encodings share it.
     let tag = format!("W/\"{}\"", asset.hash);
-    let is_accepted = |(coding, _): &(&str, _)| accepts(asked.get(header::ACCEPT_ENCODING), coding);
-    let body = if has_tag(asked.get(header::IF_NONE_MATCH), &tag) {
+    let is_accepted =
+        |(coding, _): &(&str, _)| accepts(request_headers.get(header::ACCEPT_ENCODING), coding);
+    let body = if has_tag(request_headers.get(header::IF_NONE_MATCH), &tag) {
         StatusCode::NOT_MODIFIED.into_response()
     } else if let Some((coding, bytes)) = asset.encoded.into_iter().find(is_accepted) {
         ([(header::CONTENT_ENCODING, coding)], Body::from(bytes)).into_response()

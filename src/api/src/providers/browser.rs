@@ -39,9 +39,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 )]
 async fn list_sign_in_methods(
     State(api): State<Api>,
-    ask: ReadRequest<SignInMethodsQuery>,
+    request: ReadRequest<SignInMethodsQuery>,
 ) -> HandlerResult<SignInMethods> {
-    let reply = api.service.sign_in_methods(&ask.call, ask.parameters.org_id.as_deref()).await?;
+    let reply =
+        api.service.sign_in_methods(&request.call, request.parameters.org_id.as_deref()).await?;
     let method = |Described { record, definition }| SignInMethod {
         provider: record.name.to_string(),
         kind: definition.protocol.kind(),
@@ -65,20 +66,21 @@ async fn begin_sign_in(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
     Extension(origin): Extension<Origin>,
-    request: Parts,
-    ask: ReadRequest<SignInQuery>,
+    parts: Parts,
+    request: ReadRequest<SignInQuery>,
 ) -> Response {
     let begun = async {
-        let destination = Destination::page(ask.parameters.return_to.as_deref().unwrap_or("/_/"))?;
+        let destination =
+            Destination::page(request.parameters.return_to.as_deref().unwrap_or("/_/"))?;
         let same_site = match api.service.sign_in_kind(&provider).await? {
             ProviderKind::Oidc => "; SameSite=Lax",
             // A SAML response is a cross-site POST. Browsers accept `None` only together with `Secure`.
             ProviderKind::Saml if origin.private => "; SameSite=None",
             ProviderKind::Saml => "",
             ProviderKind::Certificate => {
-                let ClientChain(chain) = request.extensions.get().cloned().unwrap_or_default();
+                let ClientChain(chain) = parts.extensions.get().cloned().unwrap_or_default();
                 let opened =
-                    api.service.sign_in_with_certificate(&ask.call, &provider, &chain).await?;
+                    api.service.sign_in_with_certificate(&request.call, &provider, &chain).await?;
                 return Ok(redirect(
                     destination.location(),
                     [cookie::set(&opened.value.secret, &origin)],
@@ -89,7 +91,7 @@ async fn begin_sign_in(
         let ticket = ticket_cookie(&origin, &begun.state, &begun.ticket, TICKET_LIFE_S);
         Ok(redirect(begun.url, [ticket + same_site]))
     };
-    begun.await.unwrap_or_else(|error| failed(&request.headers, error))
+    begun.await.unwrap_or_else(|error| failed(&parts.headers, error))
 }
 
 /// Handles an OpenID provider's response and signs the browser in.
@@ -103,10 +105,11 @@ async fn take_redirected_answer(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
     Extension(origin): Extension<Origin>,
-    request: Parts,
+    parts: Parts,
 ) -> Response {
-    let answer = providers::Answer::read(request.uri.query().unwrap_or_default().as_bytes());
-    finish(&api, &provider, &origin, request, &answer).await
+    let provider_response =
+        providers::Answer::read(parts.uri.query().unwrap_or_default().as_bytes());
+    finish(&api, &provider, &origin, parts, &provider_response).await
 }
 
 /// Handles a SAML provider's response and signs the browser in.
@@ -121,34 +124,34 @@ async fn take_posted_answer(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
     Extension(origin): Extension<Origin>,
-    request: Parts,
-    order: WriteRequest<Form>,
+    parts: Parts,
+    request: WriteRequest<Form>,
 ) -> Response {
-    finish(&api, &provider, &origin, request, &order.body.0).await
+    finish(&api, &provider, &origin, parts, &request.body.0).await
 }
 
 async fn finish(
     api: &Api,
     provider: &str,
     origin: &Origin,
-    mut request: Parts,
-    answer: &providers::Answer,
+    mut parts: Parts,
+    provider_response: &providers::Answer,
 ) -> Response {
-    if let Some(terminal) = Destination::in_state(answer.state()) {
-        let query = request.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    if let Some(terminal) = Destination::in_state(provider_response.state()) {
+        let query = parts.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         // 307 makes the browser post a form again.
         return (StatusCode::TEMPORARY_REDIRECT, redirect(terminal.location() + &query, []))
             .into_response();
     }
-    let call = request::call(&mut request, Consistency::default(), None);
-    let ticket =
-        cookie::value(&request.headers, &ticket_name(origin, answer.state())).unwrap_or_default();
-    match api.service.finish_sign_in(&call, provider, ticket, answer).await {
+    let call = request::call(&mut parts, Consistency::default(), None);
+    let ticket = cookie::value(&parts.headers, &ticket_name(origin, provider_response.state()))
+        .unwrap_or_default();
+    match api.service.finish_sign_in(&call, provider, ticket, provider_response).await {
         Ok((opened, destination)) => {
-            let spent = ticket_cookie(origin, answer.state(), "", 0);
+            let spent = ticket_cookie(origin, provider_response.state(), "", 0);
             redirect(destination.location(), [cookie::set(&opened.value.secret, origin), spent])
         }
-        Err(error) => failed(&request.headers, error),
+        Err(error) => failed(&parts.headers, error),
     }
 }
 

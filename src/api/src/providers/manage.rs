@@ -60,9 +60,9 @@ struct ProviderPath {
 async fn create_provider(
     State(api): State<Api>,
     Ids(owner): Ids<Owner>,
-    order: WriteRequest<Body<ProviderBody>>,
+    request: WriteRequest<Body<ProviderBody>>,
 ) -> HandlerResult<ProviderView> {
-    let WriteRequest { call, body: Body(mut body), .. } = order;
+    let WriteRequest { call, body: Body(mut body), .. } = request;
     let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
     let reply = api
         .service
@@ -70,7 +70,7 @@ async fn create_provider(
         .await?;
     let base = owner.org_id.map_or_else(|| "/access".to_owned(), |org| format!("/orgs/{org}"));
     let location = format!("{base}/idps/{}", reply.value.record.name.id);
-    Ok(shown(&api, reply).created(&location))
+    Ok(respond(&api, reply).created(&location))
 }
 
 /// Lists the identity providers; there are at most 16.
@@ -83,9 +83,9 @@ async fn create_provider(
 async fn list_providers(
     State(api): State<Api>,
     Ids(owner): Ids<Owner>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<Vec<ProviderView>> {
-    let reply = api.service.providers(&ask.call, owner.org_id.as_deref()).await?;
+    let reply = api.service.providers(&request.call, owner.org_id.as_deref()).await?;
     Ok(ApiResponse::of(reply, |all| {
         all.into_iter().map(|one| ProviderView::new(&api.service, one)).collect()
     }))
@@ -101,9 +101,12 @@ async fn list_providers(
 async fn get_provider(
     State(api): State<Api>,
     Ids(named): Ids<ProviderPath>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<ProviderView> {
-    Ok(shown(&api, api.service.provider(&ask.call, named.org_id.as_deref(), &named.idp_id).await?))
+    Ok(respond(
+        &api,
+        api.service.provider(&request.call, named.org_id.as_deref(), &named.idp_id).await?,
+    ))
 }
 
 /// Updates the specified fields of an identity provider.
@@ -117,11 +120,11 @@ async fn get_provider(
 async fn update_provider(
     State(api): State<Api>,
     Ids(named): Ids<ProviderPath>,
-    order: WriteRequest<Body<ProviderBody>>,
+    request: WriteRequest<Body<ProviderBody>>,
 ) -> HandlerResult<ProviderView> {
-    let WriteRequest { call, body: Body(body), expected_revision } = order;
+    let WriteRequest { call, body: Body(body), expected_revision } = request;
     let (org, id) = (named.org_id.as_deref(), &named.idp_id);
-    Ok(shown(
+    Ok(respond(
         &api,
         api.service.update_provider(&call, org, id, body.changes()?, expected_revision).await?,
     ))
@@ -137,11 +140,12 @@ async fn update_provider(
 async fn delete_provider(
     State(api): State<Api>,
     Ids(named): Ids<ProviderPath>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
     let (org, id) = (named.org_id.as_deref(), &named.idp_id);
-    let reply = api.service.delete_provider(&order.call, org, id, order.expected_revision).await?;
-    Ok(ApiResponse::nothing(reply))
+    let reply =
+        api.service.delete_provider(&request.call, org, id, request.expected_revision).await?;
+    Ok(ApiResponse::no_content(reply))
 }
 
 /// Tests an identity provider from this node, and describes any problems.
@@ -154,14 +158,14 @@ async fn delete_provider(
 async fn check_provider(
     State(api): State<Api>,
     Ids(named): Ids<ProviderPath>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<ProviderCheckView> {
     let reply =
-        api.service.check_provider(&order.call, named.org_id.as_deref(), &named.idp_id).await?;
+        api.service.check_provider(&request.call, named.org_id.as_deref(), &named.idp_id).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }
 
-fn shown(api: &Api, reply: Reply<Described>) -> ApiResponse<ProviderView> {
+fn respond(api: &Api, reply: Reply<Described>) -> ApiResponse<ProviderView> {
     let revision = reply.value.record.stamp.revision;
     ApiResponse::of(reply, |provider| ProviderView::new(&api.service, provider)).tagged(revision)
 }

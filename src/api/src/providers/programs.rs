@@ -47,11 +47,11 @@ impl FromBody for Form {
 async fn begin_terminal_sign_in(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
-    order: WriteRequest<Body<TerminalBody>>,
+    request: WriteRequest<Body<TerminalBody>>,
 ) -> HandlerResult<TerminalSignIn> {
-    let terminal = Destination::Terminal(order.body.0.port);
+    let terminal = Destination::Terminal(request.body.0.port);
     let Begun { url, state, ticket } = api.service.begin_sign_in(&provider, terminal).await?;
-    Ok(unstored(&api, TerminalSignIn { url, state, ticket }))
+    Ok(uncached(&api, TerminalSignIn { url, state, ticket }))
 }
 
 /// Starts a program's sign-in with a device code, which the user approves on any machine.
@@ -66,7 +66,7 @@ async fn begin_sign_in_by_code(
     Ids(provider): Ids<String>,
     _order: WriteRequest<Empty>,
 ) -> HandlerResult<DeviceCode> {
-    Ok(unstored(&api, api.service.begin_sign_in_by_code(&provider).await?))
+    Ok(uncached(&api, api.service.begin_sign_in_by_code(&provider).await?))
 }
 
 /// Completes a program's sign-in, and returns the session secret once.
@@ -81,14 +81,14 @@ async fn redeem_sign_in(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
     chain: Option<Extension<ClientChain>>,
-    order: WriteRequest<OptionalBody<RedeemBody>>,
+    request: WriteRequest<OptionalBody<RedeemBody>>,
 ) -> HandlerResult<Redeemed> {
-    let WriteRequest { call, body: OptionalBody(body), .. } = order;
-    let waiting = |status| Ok(unstored(&api, status).with_status(StatusCode::ACCEPTED));
+    let WriteRequest { call, body: OptionalBody(body), .. } = request;
+    let waiting = |status| Ok(uncached(&api, status).with_status(StatusCode::ACCEPTED));
     let opened = match (body.ticket, body.answer, body.device_code) {
-        (Some(ticket), Some(answer), None) => {
-            let answer = providers::Answer::read(answer.as_bytes());
-            api.service.finish_sign_in(&call, &provider, &ticket, &answer).await?.0
+        (Some(ticket), Some(provider_response), None) => {
+            let provider_response = providers::Answer::read(provider_response.as_bytes());
+            api.service.finish_sign_in(&call, &provider, &ticket, &provider_response).await?.0
         }
         (None, None, Some(code)) => {
             match api.service.poll_sign_in(&call, &provider, &code).await? {
@@ -106,12 +106,10 @@ async fn redeem_sign_in(
             return Err(Error::new(Kind::Unprocessable, "invalid_body", detail).into());
         }
     };
-    let shown = ApiResponse::of(opened, |Opened { secret, name, expires_at }| Redeemed::SignedIn {
-        token: secret.text().to_string(),
-        name,
-        expires_at,
+    let response = ApiResponse::of(opened, |Opened { secret, name, expires_at }| {
+        Redeemed::SignedIn { token: secret.text().to_string(), name, expires_at }
     });
-    Ok(shown.created("/session").secret())
+    Ok(response.created("/session").secret())
 }
 
 /// Revokes the sessions identified by an OpenID provider's `logout_token` (OpenID Connect Back-Channel
@@ -126,14 +124,14 @@ async fn redeem_sign_in(
 async fn back_channel_logout(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
-    order: WriteRequest<Form>,
+    request: WriteRequest<Form>,
 ) -> HandlerResult<()> {
-    match api.service.back_channel_logout(&order.call, &provider, &order.body.0).await {
+    match api.service.back_channel_logout(&request.call, &provider, &request.body.0).await {
         // §2.8 of the specification requires 400 for a rejected token.
         Err(error) if error.kind == Kind::Unauthenticated => {
             Err(Error { kind: Kind::Invalid, ..error }.into())
         }
-        ended => Ok(ApiResponse::nothing(ended?).with_status(StatusCode::OK).secret()),
+        ended => Ok(ApiResponse::no_content(ended?).with_status(StatusCode::OK).secret()),
     }
 }
 
@@ -153,6 +151,6 @@ async fn service_provider_metadata(
 }
 
 /// Builds a response for a secret value that doesn't come from the replicated state.
-fn unstored<T>(api: &Api, value: T) -> ApiResponse<T> {
+fn uncached<T>(api: &Api, value: T) -> ApiResponse<T> {
     ApiResponse::of(Reply { value, index: api.service.applied_index() }, |value| value).secret()
 }

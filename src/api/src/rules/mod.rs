@@ -20,7 +20,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(simulation::simulate_rules))
 }
 
-fn shown(reply: Reply<Rule>) -> ApiResponse<RuleView> {
+fn respond(reply: Reply<Rule>) -> ApiResponse<RuleView> {
     let revision = reply.value.stored.stamp.revision;
     ApiResponse::of(reply, RuleView::from).tagged(revision)
 }
@@ -36,11 +36,12 @@ fn shown(reply: Reply<Rule>) -> ApiResponse<RuleView> {
 async fn create_rule(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<RuleBody>>,
+    request: WriteRequest<Body<RuleBody>>,
 ) -> HandlerResult<RuleView> {
-    let reply = api.service.put_rule(&order.call, &org, None, order.body.0.terms()?, None).await?;
+    let reply =
+        api.service.put_rule(&request.call, &org, None, request.body.0.terms()?, None).await?;
     let location = format!("/orgs/{org}/policy-rules/{}", reply.value.stored.id.id);
-    Ok(shown(reply).created(&location))
+    Ok(respond(reply).created(&location))
 }
 
 /// Lists all admission rules in evaluation order.
@@ -53,9 +54,9 @@ async fn create_rule(
 async fn list_rules(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<Vec<RuleView>> {
-    let reply = api.service.rules(&ask.call, &org).await?;
+    let reply = api.service.rules(&request.call, &org).await?;
     Ok(ApiResponse::of(reply, |rules| rules.into_iter().map(Into::into).collect()))
 }
 
@@ -69,9 +70,9 @@ async fn list_rules(
 async fn get_rule(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<RuleView> {
-    Ok(shown(api.service.rule(&ask.call, &org, &id).await?))
+    Ok(respond(api.service.rule(&request.call, &org, &id).await?))
 }
 
 /// Replaces an entire admission rule.
@@ -85,10 +86,12 @@ async fn get_rule(
 async fn replace_rule(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    order: WriteRequest<Body<RuleBody>>,
+    request: WriteRequest<Body<RuleBody>>,
 ) -> HandlerResult<RuleView> {
-    let WriteRequest { call, body: Body(body), expected_revision } = order;
-    Ok(shown(api.service.put_rule(&call, &org, Some(&id), body.terms()?, expected_revision).await?))
+    let WriteRequest { call, body: Body(body), expected_revision } = request;
+    Ok(respond(
+        api.service.put_rule(&call, &org, Some(&id), body.terms()?, expected_revision).await?,
+    ))
 }
 
 /// Deletes an admission rule. Devices that the rule admitted keep their certificates.
@@ -101,9 +104,9 @@ async fn replace_rule(
 async fn delete_rule(
     State(api): State<Api>,
     Ids((org, id)): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::nothing(
-        api.service.delete_rule(&order.call, &org, &id, order.expected_revision).await?,
+    Ok(ApiResponse::no_content(
+        api.service.delete_rule(&request.call, &org, &id, request.expected_revision).await?,
     ))
 }

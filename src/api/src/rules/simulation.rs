@@ -27,9 +27,9 @@ const CLAIMS_BYTES_MAX: usize = 32 << 10;
 pub(super) async fn simulate_rules(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<SimulationBody>>,
+    request: WriteRequest<Body<SimulationBody>>,
 ) -> HandlerResult<SimulationView> {
-    let WriteRequest { call, body: Body(body), .. } = order;
+    let WriteRequest { call, body: Body(body), .. } = request;
     let is_small = |claims: &Claims| {
         serde_json::to_vec(claims).is_ok_and(|json| json.len() <= CLAIMS_BYTES_MAX)
     };

@@ -40,16 +40,18 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn list_letters(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: ReadRequest<DeadLettersQuery>,
+    request: ReadRequest<DeadLettersQuery>,
 ) -> HandlerResult<Vec<LetterView>> {
-    let limit = page_limit(ask.parameters.limit)?;
-    if ask.parameters.answer.as_deref() == Some("") {
+    let limit = page_limit(request.parameters.limit)?;
+    if request.parameters.answer.as_deref() == Some("") {
         return Err(invalid_parameter("answer", "is empty").into());
     }
     // The link to the next page repeats the page size and the filters.
-    let repeated = DeadLettersQuery { after: None, limit: Some(limit), ..ask.parameters.clone() };
+    let repeated =
+        DeadLettersQuery { after: None, limit: Some(limit), ..request.parameters.clone() };
     let repeated = serde_urlencoded::to_string(repeated).map_err(Error::internal)?;
-    let DeadLettersQuery { after, app_id, document_id, answer, from, until, .. } = ask.parameters;
+    let DeadLettersQuery { after, app_id, document_id, answer, from, until, .. } =
+        request.parameters;
     let choice = LetterChoice {
         sequences: Vec::new(),
         app_id: app_id.map(AppId::from_trusted),
@@ -58,13 +60,13 @@ async fn list_letters(
         from,
         until,
     };
-    let reply = api.service.letters(&ask.call, (&org, &sink), &choice, after, limit).await?;
+    let reply = api.service.letters(&request.call, (&org, &sink), &choice, after, limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         format!("/orgs/{org}/sinks/{sink}/dead-letters?{repeated}&after={}", last.sequence)
     });
     Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(LetterView::from).collect())
-        .followed_by(next))
+        .with_next_page(next))
 }
 
 /// Returns a dead letter with its event.
@@ -77,9 +79,9 @@ async fn list_letters(
 async fn get_letter(
     State(api): State<Api>,
     Ids((org, sink, sequence)): Ids<(String, String, u64)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<OpenedLetterView> {
-    let reply = api.service.letter(&ask.call, (&org, &sink), sequence).await?;
+    let reply = api.service.letter(&request.call, (&org, &sink), sequence).await?;
     Ok(ApiResponse::of(reply, OpenedLetterView::from))
 }
 
@@ -97,11 +99,11 @@ async fn get_letter(
 async fn redrive_letters(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: WriteRequest<Body<RedriveBody>>,
+    request: WriteRequest<Body<RedriveBody>>,
 ) -> HandlerResult<CountView> {
-    let Body(RedriveBody { which, dry_run }) = order.body;
+    let Body(RedriveBody { which, dry_run }) = request.body;
     let of = (org.as_str(), sink.as_str());
-    let reply = api.service.redrive_letters(&order.call, of, which.parse()?, dry_run).await?;
+    let reply = api.service.redrive_letters(&request.call, of, which.parse()?, dry_run).await?;
     let job = api.service.job_of_redrive(&org, &reply).filter(|_| !dry_run);
     Ok(ApiResponse::of(reply, |letters| CountView { letters }).with_job(job))
 }
@@ -117,10 +119,10 @@ async fn redrive_letters(
 async fn discard_letters(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: WriteRequest<Body<DiscardBody>>,
+    request: WriteRequest<Body<DiscardBody>>,
 ) -> HandlerResult<CountView> {
-    let Body(DiscardBody { which, reason, dry_run }) = order.body;
+    let Body(DiscardBody { which, reason, dry_run }) = request.body;
     let (of, choice) = ((org.as_str(), sink.as_str()), which.parse()?);
-    let reply = api.service.discard_letters(&order.call, of, choice, reason, dry_run).await?;
+    let reply = api.service.discard_letters(&request.call, of, choice, reason, dry_run).await?;
     Ok(ApiResponse::of(reply, |letters| CountView { letters }))
 }

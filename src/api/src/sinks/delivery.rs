@@ -31,9 +31,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 async fn get_cursor(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<CursorView> {
-    let reply = api.service.sink_progress(&ask.call, &org, &sink).await?;
+    let reply = api.service.sink_progress(&request.call, &org, &sink).await?;
     Ok(ApiResponse::of(reply, CursorView::from))
 }
 
@@ -47,9 +47,11 @@ async fn get_cursor(
 async fn get_sink_status(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<SinkStatus> {
-    Ok(ApiResponse::of(api.service.sink_status(&ask.call, (&org, &sink)).await?, |status| status))
+    Ok(ApiResponse::of(api.service.sink_status(&request.call, (&org, &sink)).await?, |status| {
+        status
+    }))
 }
 
 /// Lists a sink's last 100 delivery attempts, newest first.
@@ -62,9 +64,9 @@ async fn get_sink_status(
 async fn list_attempts(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<Vec<AttemptView>> {
-    let reply = api.service.sink_attempts(&ask.call, (&org, &sink)).await?;
+    let reply = api.service.sink_attempts(&request.call, (&org, &sink)).await?;
     Ok(ApiResponse::of(reply, |attempts| {
         attempts.into_iter().rev().map(AttemptView::from).collect()
     }))
@@ -80,9 +82,12 @@ async fn list_attempts(
 async fn test_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<AttemptView> {
-    Ok(ApiResponse::of(api.service.test_sink(&order.call, (&org, &sink)).await?, AttemptView::from))
+    Ok(ApiResponse::of(
+        api.service.test_sink(&request.call, (&org, &sink)).await?,
+        AttemptView::from,
+    ))
 }
 
 /// Tests a sink without saving it. Runs the same validation as creating the sink, and sends a `test`
@@ -97,11 +102,11 @@ async fn test_sink(
 async fn test_new_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<SinkBody>>,
+    request: WriteRequest<Body<SinkBody>>,
 ) -> HandlerResult<AttemptView> {
-    let Body(body) = order.body;
+    let Body(body) = request.body;
     Ok(ApiResponse::of(
-        api.service.test_new_sink(&order.call, &org, body.parse()?).await?,
+        api.service.test_new_sink(&request.call, &org, body.parse()?).await?,
         AttemptView::from,
     ))
 }
@@ -118,9 +123,9 @@ async fn test_new_sink(
 async fn seek_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: WriteRequest<Body<SeekBody>>,
+    request: WriteRequest<Body<SeekBody>>,
 ) -> HandlerResult<SinkView> {
-    let WriteRequest { call, body: Body(SeekBody { to }), expected_revision } = order;
+    let WriteRequest { call, body: Body(SeekBody { to }), expected_revision } = request;
     let seek = to.into();
     let reply = api.service.seek_sink(&call, (&org, &sink), expected_revision, seek).await?;
     let revision = reply.value.revision;

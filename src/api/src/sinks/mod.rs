@@ -29,16 +29,16 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .merge(dead_letters::routes())
 }
 
-fn shown(reply: Reply<WrittenSink>) -> ApiResponse<SinkView> {
+fn respond(reply: Reply<WrittenSink>) -> ApiResponse<SinkView> {
     let revision = reply.value.sink.revision;
     let shows_secret = reply.value.signing_secret.is_some();
-    let shown = ApiResponse::of(reply, |WrittenSink { sink, signing_secret }| {
+    let response = ApiResponse::of(reply, |WrittenSink { sink, signing_secret }| {
         let mut view = SinkView::from(sink);
         view.signing_secret = signing_secret.map(|secret| secret.expose().to_owned());
         view
     })
     .tagged(revision);
-    if shows_secret { shown.secret() } else { shown }
+    if shows_secret { response.secret() } else { response }
 }
 
 /// Lists an organization's sinks by ID.
@@ -52,17 +52,17 @@ fn shown(reply: Reply<WrittenSink>) -> ApiResponse<SinkView> {
 async fn list_sinks(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    ask: ReadRequest<PageQuery>,
+    request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<SinkView>> {
-    let Paging { limit, cursor } = ask.parameters.try_into()?;
-    let reply = api.service.sinks(&ask.call, &org, cursor.as_deref(), limit).await?;
+    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let reply = api.service.sinks(&request.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.sink_id.as_str());
         format!("/orgs/{org}/sinks?limit={limit}&cursor={cursor}")
     });
     Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(SinkView::from).collect())
-        .followed_by(next))
+        .with_next_page(next))
 }
 
 /// Creates a sink. If a webhook has no signing secret, one is generated and returned only in this response.
@@ -76,12 +76,12 @@ async fn list_sinks(
 async fn create_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    order: WriteRequest<Body<SinkBody>>,
+    request: WriteRequest<Body<SinkBody>>,
 ) -> HandlerResult<SinkView> {
-    let Body(body) = order.body;
-    let reply = api.service.create_sink(&order.call, &org, body.parse()?).await?;
+    let Body(body) = request.body;
+    let reply = api.service.create_sink(&request.call, &org, body.parse()?).await?;
     let location = format!("/orgs/{org}/sinks/{}", reply.value.sink.sink_id);
-    Ok(shown(reply).created(&location))
+    Ok(respond(reply).created(&location))
 }
 
 /// Returns a sink, without its credentials.
@@ -94,9 +94,9 @@ async fn create_sink(
 async fn get_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<SinkView> {
-    let reply = api.service.sink(&ask.call, &org, &sink).await?;
+    let reply = api.service.sink(&request.call, &org, &sink).await?;
     let revision = reply.value.revision;
     Ok(ApiResponse::of(reply, SinkView::from).tagged(revision))
 }
@@ -112,12 +112,12 @@ async fn get_sink(
 async fn update_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    order: WriteRequest<Body<SinkPatch>>,
+    request: WriteRequest<Body<SinkPatch>>,
 ) -> HandlerResult<SinkView> {
-    let WriteRequest { call, body: Body(body), expected_revision } = order;
+    let WriteRequest { call, body: Body(body), expected_revision } = request;
     let changes = body.parse()?;
     let reply = api.service.update_sink(&call, &org, &sink, expected_revision, changes).await?;
-    Ok(shown(reply))
+    Ok(respond(reply))
 }
 
 /// Deletes a sink with its credentials and cursor.
@@ -146,9 +146,9 @@ async fn delete_sink(
 async fn pause_sink(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<SinkView> {
-    set_enabled(&api, &ids, order, false).await
+    set_enabled(&api, &ids, request, false).await
 }
 
 /// Resumes delivery to a sink from where it stopped. If those events are no longer in the journal, the sink
@@ -162,20 +162,20 @@ async fn pause_sink(
 async fn resume_sink(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
 ) -> HandlerResult<SinkView> {
-    set_enabled(&api, &ids, order, true).await
+    set_enabled(&api, &ids, request, true).await
 }
 
 async fn set_enabled(
     api: &Api,
     (org, sink): &(String, String),
-    order: WriteRequest<Empty>,
+    request: WriteRequest<Empty>,
     enabled: bool,
 ) -> HandlerResult<SinkView> {
-    let WriteRequest { call, expected_revision, .. } = order;
+    let WriteRequest { call, expected_revision, .. } = request;
     let changes = SinkChanges { enabled: Some(enabled), ..SinkChanges::default() };
-    Ok(shown(api.service.update_sink(&call, org, sink, expected_revision, changes).await?))
+    Ok(respond(api.service.update_sink(&call, org, sink, expected_revision, changes).await?))
 }
 
 /// Returns the names of a sink's credentials, and when they were set.
@@ -188,8 +188,8 @@ async fn set_enabled(
 async fn get_credential_names(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    ask: ReadRequest<()>,
+    request: ReadRequest<()>,
 ) -> HandlerResult<CredentialNames> {
-    let reply = api.service.sink_credential_names(&ask.call, (&org, &sink)).await?;
+    let reply = api.service.sink_credential_names(&request.call, (&org, &sink)).await?;
     Ok(ApiResponse::of(reply, |(fields, set_at)| CredentialNames { fields, set_at }))
 }

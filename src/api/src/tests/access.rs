@@ -16,7 +16,7 @@ pub(super) fn protected() -> Vec<(String, String)> {
     let mut served = Vec::new();
     for (path, item) in document["paths"].as_object().unwrap() {
         for method in item.as_object().unwrap().keys() {
-            if !auth::is_for_anybody(path) {
+            if !auth::is_public(path) {
                 served.push((method.to_uppercase(), path.clone()));
             }
         }
@@ -45,14 +45,14 @@ async fn every_protected_route_needs_the_token() {
         ] {
             // Once a token is configured, loopback requests need it too.
             let request = request(method, &path, &[headers, vec![("host", "localhost")]].concat());
-            let answer = gateway.send(request, "127.0.0.1:1000").await;
-            answer.problem(401, "unauthenticated");
-            assert!(answer.header("www-authenticate").starts_with("Bearer"), "{method} {path}");
+            let response = gateway.send(request, "127.0.0.1:1000").await;
+            response.problem(401, "unauthenticated");
+            assert!(response.header("www-authenticate").starts_with("Bearer"), "{method} {path}");
         }
     }
     for path in auth::PUBLIC {
-        let answer = gateway.send(request("GET", path, &[]), "192.0.2.1:1000").await;
-        assert_eq!(answer.status, StatusCode::OK, "{path}");
+        let response = gateway.send(request("GET", path, &[]), "192.0.2.1:1000").await;
+        assert_eq!(response.status, StatusCode::OK, "{path}");
     }
     // A token grants access to more metrics, so an invalid token is rejected and counted.
     let guess = request("GET", "/metrics", &[("authorization", "Bearer wrong")]);
@@ -65,8 +65,8 @@ async fn any_configured_token_is_accepted_except_an_empty_one() {
     for (token, status) in [("one", 200), ("two", 200), ("", 401), ("three", 401)] {
         let header = format!("Bearer {token}");
         let request = request("GET", "/orgs", &[("authorization", &header)]);
-        let answer = gateway.send(request, "192.0.2.1:1000").await;
-        assert_eq!(answer.status.as_u16(), status, "{token}");
+        let response = gateway.send(request, "192.0.2.1:1000").await;
+        assert_eq!(response.status.as_u16(), status, "{token}");
     }
     assert!(!format!("{:?}", Tokens::new(["secret"])).contains("secret"));
 }
@@ -82,8 +82,8 @@ async fn without_a_token_only_this_machine_is_served() {
         ("[::ffff:127.0.0.1]:1000", vec![("host", "LOCALHOST")]),
         (local, vec![("host", "localhost"), ("origin", "http://localhost:8080")]),
     ] {
-        let answer = gateway.send(request("GET", "/orgs", &headers), from).await;
-        assert_eq!(answer.status, StatusCode::OK, "{from} {headers:?}");
+        let response = gateway.send(request("GET", "/orgs", &headers), from).await;
+        assert_eq!(response.status, StatusCode::OK, "{from} {headers:?}");
     }
     for (from, headers) in [
         ("192.0.2.1:1000", vec![("host", "localhost")]),
@@ -96,8 +96,8 @@ async fn without_a_token_only_this_machine_is_served() {
         (local, vec![("host", "localhost"), ("x-forwarded-for", "192.0.2.1")]),
         (local, vec![("host", "localhost"), ("forwarded", "for=192.0.2.1")]),
     ] {
-        let answer = gateway.send(request("GET", "/orgs", &headers), from).await;
-        answer.problem(403, "loopback_only");
+        let response = gateway.send(request("GET", "/orgs", &headers), from).await;
+        response.problem(403, "loopback_only");
     }
 }
 

@@ -8,7 +8,7 @@ async fn invalid_bodies_are_rejected_with_a_reason() {
     let body = r#"{"org_id":"beta","display_name":"B"}"#;
     let post = |headers: &'static [(&'static str, &'static str)], body: &str| {
         let (gateway, body) = (&gateway, body.to_owned());
-        async move { gateway.ask(Method::POST, "/orgs", headers, &body).await }
+        async move { gateway.request(Method::POST, "/orgs", headers, &body).await }
     };
     post(&[], body).await.problem(415, "unsupported_media_type");
     post(&[("content-type", "text/plain")], body).await.problem(415, "unsupported_media_type");
@@ -47,7 +47,7 @@ async fn unknown_paths_methods_and_query_parameters_are_rejected() {
     let gateway = Gateway::with_acme().await;
     gateway.get("/nothing").await.problem(404, "unknown_path");
     gateway.get("/orgs/").await.problem(404, "unknown_path");
-    let wrong = gateway.ask(Method::PUT, "/orgs", &[], "").await;
+    let wrong = gateway.request(Method::PUT, "/orgs", &[], "").await;
     wrong.problem(405, "method_not_allowed");
     assert!(wrong.header("allow").contains("POST"), "{:?}", wrong.headers);
     gateway.get("/orgs/none").await.problem(404, "not_found");
@@ -67,7 +67,7 @@ async fn unknown_paths_methods_and_query_parameters_are_rejected() {
         gateway.get(&format!("/orgs?{query}")).await.problem(400, "invalid_query");
     }
     gateway
-        .ask(Method::GET, "/orgs", &[("x-peat-min-index", "x")], "")
+        .request(Method::GET, "/orgs", &[("x-peat-min-index", "x")], "")
         .await
         .problem(400, "invalid_min_index");
 }
@@ -82,7 +82,7 @@ async fn if_match_determines_which_revision_is_updated() {
         let gateway = &gateway;
         async move {
             let body = r#"{"display_name":"New"}"#;
-            gateway.ask(Method::PATCH, "/orgs/acme", &[JSON, ("if-match", &tag)], body).await
+            gateway.request(Method::PATCH, "/orgs/acme", &[JSON, ("if-match", &tag)], body).await
         }
     };
     for malformed in ["1", "\"x\"", "\"1\", \"2\"", "\"", ""] {
@@ -104,7 +104,7 @@ async fn a_retry_with_the_same_idempotency_key_is_applied_once() {
         let gateway = &gateway;
         async move {
             let headers = [JSON, ("idempotency-key", key.as_str())];
-            gateway.ask(Method::POST, "/orgs", &headers, body).await
+            gateway.request(Method::POST, "/orgs", &headers, body).await
         }
     };
     let body = r#"{"org_id":"beta","display_name":"B"}"#;

@@ -18,18 +18,18 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::ServerCertificate;
 use crate::connections::{Limits, serve};
 
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// A timeout that tests wait for. It must be long enough for a first request on a busy machine.
 pub(super) const SHORT: Duration = Duration::from_secs(1);
 pub(super) const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
 
 /// Returns limits that no test reaches.
-pub(super) fn wide() -> Limits {
+pub(super) fn generous_limits() -> Limits {
     Limits {
         connections_max: 100,
-        first_request_timeout: PATIENCE * 10,
-        idle_timeout: PATIENCE * 10,
-        keep_alive: PATIENCE * 10,
+        first_request_timeout: TIMEOUT * 10,
+        idle_timeout: TIMEOUT * 10,
+        keep_alive: TIMEOUT * 10,
     }
 }
 
@@ -80,12 +80,12 @@ pub(super) fn request(path: &str) -> Request<Body> {
 }
 
 /// Sends a request on an HTTP/1.1 connection and reads the complete response.
-pub(super) async fn ask(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
+pub(super) async fn round_trip(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
     stream.write_all(REQUEST).await.unwrap();
-    let mut answer = Vec::new();
-    while !answer.ends_with(b"here") {
-        let read = tokio::time::timeout(PATIENCE, stream.read_buf(&mut answer)).await.unwrap();
-        assert!(read.unwrap() > 0, "closed after {:?}", String::from_utf8_lossy(&answer));
+    let mut response = Vec::new();
+    while !response.ends_with(b"here") {
+        let read = tokio::time::timeout(TIMEOUT, stream.read_buf(&mut response)).await.unwrap();
+        assert!(read.unwrap() > 0, "closed after {:?}", String::from_utf8_lossy(&response));
     }
 }
 
@@ -93,46 +93,44 @@ pub(super) async fn ask(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) {
 pub(super) async fn closed(stream: &mut TcpStream) {
     let mut rest = Vec::new();
     // A connection reset counts as closed too.
-    drop(
-        tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await.expect("never closed"),
-    );
+    drop(tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await.expect("never closed"));
 }
 
 #[tokio::test]
 async fn a_connection_that_never_sends_a_request_is_closed() {
-    let server = start(Limits { first_request_timeout: SHORT, ..wide() }).await;
+    let server = start(Limits { first_request_timeout: SHORT, ..generous_limits() }).await;
     let mut served = server.connect().await;
-    ask(&mut served).await;
+    round_trip(&mut served).await;
     // No data, a prefix that could be either HTTP version, and a partial request.
     for beginning in [&b""[..], b"PRI * HT", b"GET / HT"] {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut silent = server.connect().await;
         silent.write_all(beginning).await.unwrap();
         closed(&mut silent).await;
-        assert!(begun.elapsed() >= SHORT, "{beginning:?}: {:?}", begun.elapsed());
+        assert!(started.elapsed() >= SHORT, "{beginning:?}: {:?}", started.elapsed());
     }
-    ask(&mut served).await;
+    round_trip(&mut served).await;
 }
 
 #[tokio::test]
 async fn an_idle_connection_is_closed_and_one_with_an_in_flight_request_is_not() {
-    let server = start(Limits { idle_timeout: SHORT, ..wide() }).await;
+    let server = start(Limits { idle_timeout: SHORT, ..generous_limits() }).await;
     let (mut client, waiting) = server.connect_http2().await;
     let never = tokio::spawn(client.send_request(request("/never")));
     let mut idle = server.connect().await;
-    ask(&mut idle).await;
+    round_trip(&mut idle).await;
     closed(&mut idle).await;
     let (mut client, idle) = server.connect_http2().await;
     assert_eq!(client.send_request(request("/")).await.unwrap().status(), 200);
     // The server sends GOAWAY first, so the connection closes without an error.
-    tokio::time::timeout(PATIENCE, idle).await.unwrap().unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, idle).await.unwrap().unwrap().unwrap();
     assert!(!waiting.is_finished() && !never.is_finished());
     never.abort();
 }
 
 #[tokio::test]
 async fn an_http2_connection_that_ignores_pings_is_closed() {
-    let server = start(Limits { keep_alive: SHORT, ..wide() }).await;
+    let server = start(Limits { keep_alive: SHORT, ..generous_limits() }).await;
     let mut dead = server.connect().await;
     // Send the preface and empty settings, then ignore the server's pings.
     dead.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
@@ -141,25 +139,25 @@ async fn an_http2_connection_that_ignores_pings_is_closed() {
 
 #[tokio::test]
 async fn a_connection_over_the_limit_is_served_when_another_one_closes() {
-    let server = start(Limits { connections_max: 1, ..wide() }).await;
+    let server = start(Limits { connections_max: 1, ..generous_limits() }).await;
     let mut first = server.connect().await;
-    ask(&mut first).await;
+    round_trip(&mut first).await;
     let mut second = server.connect().await;
     second.write_all(REQUEST).await.unwrap();
-    let mut answer = [0; 1];
-    assert!(tokio::time::timeout(SHORT, second.read_exact(&mut answer)).await.is_err());
+    let mut response = [0; 1];
+    assert!(tokio::time::timeout(SHORT, second.read_exact(&mut response)).await.is_err());
     drop(first);
-    tokio::time::timeout(PATIENCE, second.read_exact(&mut answer)).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, second.read_exact(&mut response)).await.unwrap().unwrap();
 }
 
 #[tokio::test]
 async fn a_panic_in_a_live_stream_resets_only_that_stream() {
-    let server = start(wide()).await;
+    let server = start(generous_limits()).await;
     let (mut client, connection) = server.connect_http2().await;
     let stream = client.send_request(request("/live")).await.unwrap();
     let other = client.send_request(request("/never"));
     let broken = axum::body::to_bytes(Body::new(stream.into_body()), 100);
-    assert!(tokio::time::timeout(PATIENCE, broken).await.unwrap().is_err());
+    assert!(tokio::time::timeout(TIMEOUT, broken).await.unwrap().is_err());
     assert_eq!(client.send_request(request("/")).await.unwrap().status(), 200);
     assert!(!connection.is_finished());
     drop(other);

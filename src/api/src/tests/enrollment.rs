@@ -60,19 +60,22 @@ impl Gateway {
 async fn a_device_enrolls_with_a_token_that_is_returned_once() {
     let gateway = Gateway::with_formation("Controlled").await;
     let body = r#"{"app_id":"alpha","label":"drones","max_uses":2,"tier":"Infrastructure","permissions":9}"#;
-    let made = gateway.post("/orgs/acme/tokens", body).await;
-    assert_eq!((made.status, made.header("cache-control")), (StatusCode::CREATED, "no-store"));
-    let token = made.json()["token"].as_str().unwrap().to_owned();
-    let location = made.header("location").to_owned();
+    let created = gateway.post("/orgs/acme/tokens", body).await;
+    assert_eq!(
+        (created.status, created.header("cache-control")),
+        (StatusCode::CREATED, "no-store")
+    );
+    let token = created.json()["token"].as_str().unwrap().to_owned();
+    let location = created.header("location").to_owned();
 
     let enroll = format!("{PATH}/enroll");
     let in_body =
         gateway.device(&enroll, &[], &device(1, "drone-1", &json!({"token": token}))).await;
     assert_eq!((in_body.status, in_body.header("cache-control")), (StatusCode::OK, "no-store"));
-    let shown = in_body.json();
+    let view = in_body.json();
     let approved = json!({"Approved": {"tier": "Infrastructure", "permissions": 9}});
-    assert_eq!(shown["decision"], approved);
-    assert_eq!(shown["formation_secret"].as_str().unwrap().len(), 64);
+    assert_eq!(view["decision"], approved);
+    assert_eq!(view["formation_secret"].as_str().unwrap().len(), 64);
     let bearer = format!("Bearer {token}");
     let headers = [("authorization", bearer.as_str())];
     let in_header = gateway.device(&enroll, &headers, &device(2, "drone-2", &json!({}))).await;
@@ -91,9 +94,9 @@ async fn a_device_enrolls_with_a_token_that_is_returned_once() {
         (&listed[0]["peer_id"], &listed[1]["peer_id"]),
         (&"drone-1".into(), &"drone-2".into())
     );
-    assert_eq!(listed[0]["certificate"], shown["certificate"]);
+    assert_eq!(listed[0]["certificate"], view["certificate"]);
     let audit = gateway.get("/orgs/acme/audit").await.json();
-    let index = u64::from_str_radix(shown["audit_id"].as_str().unwrap(), 16).unwrap();
+    let index = u64::from_str_radix(view["audit_id"].as_str().unwrap(), 16).unwrap();
     let entry = audit.as_array().unwrap().iter().find(|entry| entry["index"] == index).unwrap();
     assert_eq!(entry["action"], "issue_certificate");
     assert!(entry["actor"]["principal"].as_str().unwrap().starts_with("token/"));
@@ -157,11 +160,11 @@ async fn devices_behind_a_load_balancer_are_rate_limited_individually() {
     let enroll = format!("{PATH}/enroll");
     let unsigned = device(1, "a", &json!({"signature": "00".repeat(64)}));
     let guesses = [("x-forwarded-for", "203.0.113.1")];
-    let mut refused = 0;
+    let mut rejections = 0;
     while gateway.device(&enroll, &guesses, &unsigned).await.status != StatusCode::TOO_MANY_REQUESTS
     {
-        refused += 1;
-        assert!(refused < 1000, "the source was never rate limited");
+        rejections += 1;
+        assert!(rejections < 1000, "the source was never rate limited");
     }
     let other = [("x-forwarded-for", "203.0.113.2")];
     let enrolled = gateway.device(&enroll, &other, &device(2, "b", &json!({}))).await;

@@ -123,7 +123,7 @@ impl Gateway {
     }
 
     /// Sends a request with the token and these additional headers.
-    async fn ask(
+    async fn request(
         &self,
         method: Method,
         path: &str,
@@ -139,18 +139,18 @@ impl Gateway {
     }
 
     async fn get(&self, path: &str) -> TestResponse {
-        self.ask(Method::GET, path, &[], "").await
+        self.request(Method::GET, path, &[], "").await
     }
 
     async fn post(&self, path: &str, body: &str) -> TestResponse {
-        self.ask(Method::POST, path, &[("content-type", "application/json")], body).await
+        self.request(Method::POST, path, &[("content-type", "application/json")], body).await
     }
 
     async fn patch(&self, path: &str, body: &str) -> TestResponse {
-        self.ask(Method::PATCH, path, &[("content-type", "application/json")], body).await
+        self.request(Method::PATCH, path, &[("content-type", "application/json")], body).await
     }
 
     async fn delete(&self, path: &str) -> TestResponse {
-        self.ask(Method::DELETE, path, &[], "").await
+        self.request(Method::DELETE, path, &[], "").await
     }
 }

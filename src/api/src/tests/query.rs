@@ -94,7 +94,7 @@ async fn last_event_id_is_documented_and_reported_as_a_header() {
         let header = parameters.iter().find(|parameter| parameter["name"] == "Last-Event-ID");
         assert_eq!(header.unwrap()["in"], "header");
         let path = route.replace("{org_id}", "acme");
-        let response = gateway.ask(Method::GET, &path, &[("last-event-id", "x")], "").await;
+        let response = gateway.request(Method::GET, &path, &[("last-event-id", "x")], "").await;
         let problem = response.problem(400, "invalid_query");
         assert_eq!(problem["detail"], format!("the Last-Event-ID header is not {meaning}"));
     }

@@ -8,9 +8,9 @@ async fn an_organization_is_created_updated_and_deleted() {
     let body = r#"{"org_id":"acme","display_name":"Acme","quotas":{"max_cdc_sinks":1}}"#;
     let created = gateway.post("/orgs", body).await;
     assert_eq!((created.status, created.header("location")), (StatusCode::CREATED, "/orgs/acme"));
-    let shown = created.json();
-    assert_eq!(shown["quotas"]["max_cdc_sinks"], 1);
-    assert_eq!(shown["quotas"]["max_formations"], 10);
+    let view = created.json();
+    assert_eq!(view["quotas"]["max_cdc_sinks"], 1);
+    assert_eq!(view["quotas"]["max_formations"], 10);
     gateway.post("/orgs", body).await.problem(409, "already_exists");
     let changed = gateway.patch("/orgs/acme", r#"{"quotas":{"max_formations":2}}"#).await.json();
     assert_eq!(changed["quotas"]["max_formations"], 2);
@@ -32,9 +32,9 @@ async fn a_formation_is_created_suspended_resumed_and_exported() {
     let path = "/orgs/acme/formations/alpha";
     let created = gateway.post("/orgs/acme/formations", r#"{"app_id":"alpha"}"#).await;
     assert_eq!((created.status, created.header("location")), (StatusCode::CREATED, path));
-    let shown = created.json();
-    assert_eq!(shown["enrollment_policy"], "Controlled");
-    assert_eq!(shown["mesh_id"].as_str().unwrap().len(), 8);
+    let view = created.json();
+    assert_eq!(view["enrollment_policy"], "Controlled");
+    assert_eq!(view["mesh_id"].as_str().unwrap().len(), 8);
     let suspended = gateway.post(&format!("{path}/suspend"), "").await.json();
     assert_eq!(suspended["status"], "suspended");
     let resumed = gateway.post(&format!("{path}/resume"), "{}").await.json();
@@ -44,7 +44,7 @@ async fn a_formation_is_created_suspended_resumed_and_exported() {
     let wrong = gateway.patch(path, r#"{"enrollment_policy":"open"}"#).await;
     assert_eq!(wrong.problem(422, "invalid_body")["errors"][0]["pointer"], "/enrollment_policy");
     let exported = gateway.get(&format!("{path}/credentials")).await;
-    assert_eq!(exported.json()["mesh_id"], shown["mesh_id"]);
+    assert_eq!(exported.json()["mesh_id"], view["mesh_id"]);
     assert_eq!(exported.header("cache-control"), "no-store");
     for list in ["peers", "documents"] {
         assert_eq!(gateway.get(&format!("{path}/{list}")).await.json(), Value::Array(Vec::new()));
@@ -63,10 +63,10 @@ async fn a_sinks_secret_is_shown_once_and_never_again() {
     let created = gateway.post("/orgs/acme/sinks", body).await;
     assert_eq!(created.status, StatusCode::CREATED);
     assert_eq!(created.header("cache-control"), "no-store");
-    let shown = created.json();
-    let secret = shown["signing_secret"].as_str().unwrap().to_owned();
+    let view = created.json();
+    let secret = view["signing_secret"].as_str().unwrap().to_owned();
     assert!(secret.starts_with("whsec_"));
-    let path = format!("/orgs/acme/sinks/{}", shown["sink_id"].as_str().unwrap());
+    let path = format!("/orgs/acme/sinks/{}", view["sink_id"].as_str().unwrap());
     let cursor = gateway.get(&format!("{path}/cursor")).await.json();
     assert_eq!((&cursor["lag"], &cursor["ahead"]), (&0.into(), &Value::Array(Vec::new())));
     assert_eq!(gateway.post(&format!("{path}/pause"), "").await.json()["enabled"], false);
@@ -139,13 +139,13 @@ async fn settings_and_cluster_are_shown() {
 async fn a_snapshot_is_streamed_with_its_index_and_a_failure_aborts_it() {
     let gateway = Gateway::with_acme().await;
     let path = "/cluster/snapshot";
-    let answer = gateway.get(path).await;
-    assert_eq!(answer.status, StatusCode::OK);
-    assert!(answer.body == peat_gateway_control::memory::SNAPSHOT_BYTES);
-    assert_eq!(answer.header("cache-control"), "no-store");
-    let index = answer.header("x-peat-index");
+    let snapshot = gateway.get(path).await;
+    assert_eq!(snapshot.status, StatusCode::OK);
+    assert!(snapshot.body == peat_gateway_control::memory::SNAPSHOT_BYTES);
+    assert_eq!(snapshot.header("cache-control"), "no-store");
+    let index = snapshot.header("x-peat-index");
     assert_eq!(
-        answer.header("content-disposition"),
+        snapshot.header("content-disposition"),
         format!("attachment; filename=\"peat-gateway-{index}.snapshot\"")
     );
     gateway.get(&format!("{path}?min_index=1000")).await.problem(503, "behind");
@@ -179,9 +179,9 @@ async fn concurrent_snapshot_streams_are_limited() {
         open.push(gateway.router.clone().oneshot(request.body(Body::empty()).unwrap()).await);
     }
     // The bodies are not read, so their permits are still held.
-    let refused = gateway.get("/cluster/snapshot").await;
-    refused.problem(429, "overloaded");
-    assert_eq!(refused.header("retry-after"), "1");
+    let rejected = gateway.get("/cluster/snapshot").await;
+    rejected.problem(429, "overloaded");
+    assert_eq!(rejected.header("retry-after"), "1");
     drop(open);
 }
 
@@ -192,7 +192,8 @@ async fn every_response_includes_its_index_and_honors_min_index() {
     let index: u64 = written.header("x-peat-index").parse().unwrap();
     assert_eq!(written.json()["revision"], index);
     let demand = index.to_string();
-    let read = gateway.ask(Method::GET, "/orgs/acme", &[("x-peat-min-index", &demand)], "").await;
+    let read =
+        gateway.request(Method::GET, "/orgs/acme", &[("x-peat-min-index", &demand)], "").await;
     assert_eq!((read.status, read.header("x-peat-index")), (StatusCode::OK, demand.as_str()));
     let ahead = gateway.get(&format!("/orgs/acme?min_index={}", index + 1)).await;
     ahead.problem(503, "behind");
@@ -225,8 +226,8 @@ async fn request_ids_are_kept_if_they_are_safe_to_log() {
     for (given, kept) in
         [("abc-1:2/3", true), ("a b", false), ("a\"b", false), (long.as_str(), false), ("", false)]
     {
-        let answer = gateway.ask(Method::GET, "/orgs", &[("x-request-id", given)], "").await;
-        let id = answer.header("x-request-id");
+        let response = gateway.request(Method::GET, "/orgs", &[("x-request-id", given)], "").await;
+        let id = response.header("x-request-id");
         assert_eq!(id == given, kept, "{given}");
         assert!(!id.is_empty());
     }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 struct TestServer {
     url: String,
@@ -44,9 +44,9 @@ async fn a_live_stream_closes_and_rejections_are_audited_when_the_node_drains() 
     assert_eq!(stream.status(), 200);
     assert_eq!(stream.headers()["content-type"], "text/event-stream");
     served.shutdown.cancel();
-    let body = tokio::time::timeout(PATIENCE, stream.bytes()).await.unwrap().unwrap();
+    let body = tokio::time::timeout(TIMEOUT, stream.bytes()).await.unwrap().unwrap();
     assert!(body.is_empty());
-    tokio::time::timeout(PATIENCE, served.task).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, served.task).await.unwrap().unwrap();
     assert!(client.get(&orgs).send().await.is_err());
     let keyring = Keyring::plaintext();
     let service = Service::over(served.cluster, keyring, Settings::default());
@@ -59,9 +59,9 @@ async fn a_live_stream_closes_and_rejections_are_audited_when_the_node_drains() 
         consistency: peat_gateway_cluster::Consistency::default(),
     };
     let entries = service.audit(&call, None, Default::default(), 10).await.unwrap().value.entries;
-    let refused = entries.iter().find(|entry| entry.target == "GET /orgs").unwrap();
-    assert_eq!((refused.count, refused.result.as_str()), (3, "unauthenticated"));
-    assert_eq!(refused.actor.source, "127.0.0.1");
+    let denial = entries.iter().find(|entry| entry.target == "GET /orgs").unwrap();
+    assert_eq!((denial.count, denial.result.as_str()), (3, "unauthenticated"));
+    assert_eq!(denial.actor.source, "127.0.0.1");
 }
 
 #[tokio::test]
@@ -78,29 +78,29 @@ async fn a_device_with_an_invalid_token_is_audited_under_its_formation() {
     }
     let body = enrollment::device(1, "drone", &json!({"token": "peat_A_b"}));
     for _ in 0..3 {
-        let refused = post("/orgs/acme/formations/alpha/enroll", &body).send().await.unwrap();
-        assert_eq!(refused.status(), 401);
+        let rejected = post("/orgs/acme/formations/alpha/enroll", &body).send().await.unwrap();
+        assert_eq!(rejected.status(), 401);
     }
     let invented = post("/orgs/acme/formations/canary/enroll", &body).send().await.unwrap();
     assert!(invented.status().is_client_error());
     served.shutdown.cancel();
-    tokio::time::timeout(PATIENCE, served.task).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, served.task).await.unwrap().unwrap();
 
     let cluster = served.cluster;
     let service = Service::over(cluster.clone(), Keyring::plaintext(), Settings::default());
     let access = Access::Tokens(Tokens::new([TOKEN]));
     let gateway = Gateway { router: router(service, settings(access)), cluster };
-    let refused = "/orgs/acme/audit/refused-devices";
-    let found = gateway.get(&format!("{refused}?app_id=alpha")).await.json();
+    let denials = "/orgs/acme/audit/refused-devices";
+    let found = gateway.get(&format!("{denials}?app_id=alpha")).await.json();
     assert_eq!(found.as_array().unwrap().len(), 1, "{found}");
     assert_eq!(found[0]["target"], "POST /orgs/{org_id}/formations/{app_id}/enroll acme/alpha");
     assert_eq!((&found[0]["result"], &found[0]["count"]), (&json!("token_refused"), &json!(3)));
     assert_eq!(found[0]["actor"]["source"], "127.0.0.1");
-    assert_eq!(gateway.get(refused).await.json(), found);
-    assert_eq!(gateway.get(&format!("{refused}?app_id=beta")).await.json(), json!([]));
+    assert_eq!(gateway.get(denials).await.json(), found);
+    assert_eq!(gateway.get(&format!("{denials}?app_id=beta")).await.json(), json!([]));
     // A nonexistent formation name sent by a device is not recorded in the audit log.
-    let whole = gateway.get("/cluster/audit").await.json().to_string();
-    assert!(whole.contains("proof_refused") && !whole.contains("canary"), "{whole}");
+    let chain = gateway.get("/cluster/audit").await.json().to_string();
+    assert!(chain.contains("proof_refused") && !chain.contains("canary"), "{chain}");
 }
 
 /// Opens an HTTP/2 connection, which the returned task drives.
@@ -143,21 +143,21 @@ async fn a_live_stream_does_not_block_other_requests_and_closes_with_its_connect
     let (mut client, connection) = connect(&served).await;
     let stream = live_stream(&served, &mut client).await;
     // More requests than the connection allows concurrently. They queue, but never behind the live stream.
-    let asked = (0..400).map(|_| {
+    let requests = (0..400).map(|_| {
         let mut client = client.clone();
         let request = get(&served, "/orgs/acme");
         async move { client.send_request(request).await.unwrap().status() }
     });
-    let answers = tokio::time::timeout(PATIENCE, futures_util::future::join_all(asked)).await;
-    assert!(answers.unwrap().iter().all(|status| *status == 200));
+    let statuses = tokio::time::timeout(TIMEOUT, futures_util::future::join_all(requests)).await;
+    assert!(statuses.unwrap().iter().all(|status| *status == 200));
     served.shutdown.cancel();
     let ended =
-        tokio::time::timeout(PATIENCE, axum::body::to_bytes(Body::new(stream.into_body()), 1));
+        tokio::time::timeout(TIMEOUT, axum::body::to_bytes(Body::new(stream.into_body()), 1));
     assert!(ended.await.unwrap().unwrap().is_empty());
     drop(client);
-    tokio::time::timeout(PATIENCE, served.task).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, served.task).await.unwrap().unwrap();
     // The server sends GOAWAY first, so the connection closes without an error.
-    tokio::time::timeout(PATIENCE, connection).await.unwrap().unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, connection).await.unwrap().unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -169,5 +169,5 @@ async fn requests_of_a_disconnected_client_are_dropped() {
     drop((client, stream));
     // If the abandoned stream were still running, the drain would wait for it.
     served.shutdown.cancel();
-    tokio::time::timeout(PATIENCE / 2, served.task).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT / 2, served.task).await.unwrap().unwrap();
 }

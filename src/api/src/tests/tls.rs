@@ -17,7 +17,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::connections::{
-    PATIENCE, REQUEST, SHORT, Server, ask, closed, request, start_with, wide,
+    REQUEST, SHORT, Server, TIMEOUT, closed, generous_limits, request, round_trip, start_with,
 };
 use crate::ServerCertificate;
 use crate::connections::Limits;
@@ -56,11 +56,11 @@ impl Files {
 /// Connects as a client that trusts only this certificate and offers these protocols.
 async fn connect(
     server: &Server,
-    believed: &rcgen::Certificate,
+    trusted: &rcgen::Certificate,
     protocols: &[&[u8]],
 ) -> io::Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
-    roots.add(believed.der().clone()).unwrap();
+    roots.add(trusted.der().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut client = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -80,11 +80,11 @@ fn protocol(stream: &TlsStream<TcpStream>) -> Option<&[u8]> {
 async fn both_http_versions_are_served_over_tls_and_plaintext_is_rejected() {
     let files = Files::new();
     let certificate = files.write(2100);
-    let server = start_with(Some(files.load()), wide()).await;
+    let server = start_with(Some(files.load()), generous_limits()).await;
     for protocols in [&[&b"http/1.1"[..]][..], &[]] {
         let mut stream = connect(&server, &certificate, protocols).await.unwrap();
         assert_eq!(protocol(&stream), protocols.first().copied());
-        ask(&mut stream).await;
+        round_trip(&mut stream).await;
     }
     let stream = connect(&server, &certificate, &[b"http/1.1", b"h2"]).await.unwrap();
     assert_eq!(protocol(&stream), Some(&b"h2"[..]));
@@ -96,21 +96,21 @@ async fn both_http_versions_are_served_over_tls_and_plaintext_is_rejected() {
 
     let mut plain = server.connect().await;
     plain.write_all(REQUEST).await.unwrap();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // A connection reset counts as closed too.
-    drop(tokio::time::timeout(PATIENCE, plain.read_to_end(&mut answer)).await.unwrap());
-    assert!(!answer.starts_with(b"HTTP"), "{:?}", String::from_utf8_lossy(&answer));
+    drop(tokio::time::timeout(TIMEOUT, plain.read_to_end(&mut response)).await.unwrap());
+    assert!(!response.starts_with(b"HTTP"), "{:?}", String::from_utf8_lossy(&response));
 }
 
 #[tokio::test]
 async fn a_handshake_has_the_same_timeout_as_a_first_request() {
     let files = Files::new();
     files.write(2100);
-    let limits = Limits { first_request_timeout: SHORT, ..wide() };
+    let limits = Limits { first_request_timeout: SHORT, ..generous_limits() };
     let server = start_with(Some(files.load()), limits).await;
-    let begun = Instant::now();
+    let started = Instant::now();
     closed(&mut server.connect().await).await;
-    assert!(begun.elapsed() >= SHORT, "{:?}", begun.elapsed());
+    assert!(started.elapsed() >= SHORT, "{:?}", started.elapsed());
 }
 
 #[tokio::test]
@@ -118,7 +118,7 @@ async fn reloaded_files_apply_to_the_next_handshake_and_invalid_ones_are_ignored
     let files = Files::new();
     let old = files.write(2100);
     let certificate = files.load();
-    let server = start_with(Some(certificate.clone()), wide()).await;
+    let server = start_with(Some(certificate.clone()), generous_limits()).await;
     let mut open = connect(&server, &old, &[]).await.unwrap();
     assert!(!certificate.reload_files().unwrap());
 
@@ -134,10 +134,10 @@ async fn reloaded_files_apply_to_the_next_handshake_and_invalid_ones_are_ignored
         ("no certificate", &|| std::fs::write(&files.cert, "garbage").unwrap()),
         ("no such file", &|| std::fs::remove_file(&files.cert).unwrap()),
     ];
-    for (why, spoil) in cases {
+    for (why, corrupt) in cases {
         spoil();
-        let refused = certificate.reload_files().unwrap_err().to_string();
-        assert!(refused.to_lowercase().contains(why), "{why}: {refused}");
+        let error = certificate.reload_files().unwrap_err().to_string();
+        assert!(error.to_lowercase().contains(why), "{why}: {error}");
         assert_eq!(certificate.expires(), expires, "{why}");
         connect(&server, &old, &[]).await.expect(why);
     }
@@ -147,5 +147,5 @@ async fn reloaded_files_apply_to_the_next_handshake_and_invalid_ones_are_ignored
     assert!(certificate.expires() > expires);
     connect(&server, &new, &[]).await.unwrap();
     assert!(connect(&server, &old, &[]).await.is_err());
-    ask(&mut open).await;
+    round_trip(&mut open).await;
 }

@@ -23,15 +23,15 @@ async fn every_non_public_route_rejects_plain_http_from_a_remote_client() {
         protected.iter().map(|(method, path)| (method.as_str(), path.as_str())).chain(devices)
     {
         let request = request(method, &path.replace(['{', '}'], ""), &headers);
-        let refused = gateway.send(request, "192.0.2.1:1000").await;
-        let problem = refused.problem(403, "insecure_transport");
+        let rejected = gateway.send(request, "192.0.2.1:1000").await;
+        let problem = rejected.problem(403, "insecure_transport");
         for setting in ["PEAT_TLS_CERT", "PEAT_TRUSTED_PROXIES", "PEAT_ALLOW_PLAIN_HTTP"] {
             assert!(problem["detail"].as_str().unwrap().contains(setting), "{problem}");
         }
     }
     for path in auth::PUBLIC {
-        let answer = gateway.send(request("GET", path, &[]), "192.0.2.1:1000").await;
-        assert_eq!(answer.status, StatusCode::OK, "{path}");
+        let response = gateway.send(request("GET", path, &[]), "192.0.2.1:1000").await;
+        assert_eq!(response.status, StatusCode::OK, "{path}");
     }
 }
 
@@ -52,8 +52,8 @@ async fn a_request_is_accepted_from_loopback_or_a_trusted_proxy_that_terminated_
         ("127.0.0.1:1000", vec![client, https], 403),
     ] {
         let headers = [&[("authorization", bearer.as_str())][..], &forwarded].concat();
-        let answer = gateway.send(request("GET", "/orgs", &headers), from).await;
-        assert_eq!(answer.status.as_u16(), status, "{from} {forwarded:?}");
+        let response = gateway.send(request("GET", "/orgs", &headers), from).await;
+        assert_eq!(response.status.as_u16(), status, "{from} {forwarded:?}");
     }
 }
 
@@ -71,8 +71,8 @@ async fn a_request_over_tls_is_accepted_from_any_source() {
         let shutdown = CancellationToken::new();
         let serving = tokio::spawn(serve(listener, service().0, settings, shutdown.clone()));
         // The forwarding header makes this loopback request count as coming from another machine.
-        let asking = client.get(url).header("x-forwarded-for", "192.0.2.1").bearer_auth(TOKEN);
-        let status = asking.send().await.unwrap().status();
+        let request = client.get(url).header("x-forwarded-for", "192.0.2.1").bearer_auth(TOKEN);
+        let status = request.send().await.unwrap().status();
         assert_eq!(status, if scheme == "https" { 200 } else { 403 });
         shutdown.cancel();
         serving.await.unwrap();
