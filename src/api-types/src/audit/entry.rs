@@ -10,7 +10,7 @@ use serde_json::json;
 use utoipa::ToSchema;
 
 /// An entry of an audit chain. `hash` = SHA-256(previous hash ‖ CBOR of the entry's content).
-#[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AuditEntryView {
     /// The audit chain's name: the organization ID, or `cluster`.
     pub chain: String,
@@ -46,7 +46,7 @@ pub struct AuditEntryView {
 }
 
 /// The caller that an audit entry is attributed to.
-#[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ActorView {
     /// A user, an API token, `admin`, `loopback`, `anonymous` or `node:<id>`.
     pub principal: String,
@@ -60,15 +60,29 @@ pub struct ActorView {
 }
 
 /// One detail of an entry, such as a reason or a changed field.
-#[derive(Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AuditDetailView {
     /// The name of the detail or field.
-    name: String,
+    pub name: String,
     /// The value after the request; empty if there is none.
-    value: String,
+    pub value: String,
     /// The value before the request, if the request changed the field.
     #[serde(skip_serializing_if = "Option::is_none")]
-    before: Option<String>,
+    pub before: Option<String>,
+}
+
+/// Why the JSON form of an entry has no stored form. The message completes "entry N …".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidEntry {
+    /// `action_number` is not known to this build.
+    #[error("has an action that this build doesn't recognize; use a newer build")]
+    UnknownAction,
+    /// A readable field contradicts the number that it is derived from.
+    #[error("was altered: its action or audit_id doesn't match its action_number or index")]
+    Inconsistent,
+    /// `hash` or `previous` is not 64 hexadecimal digits.
+    #[error("has a malformed hash")]
+    MalformedHash,
 }
 
 impl AuditEntryView {
@@ -95,18 +109,18 @@ impl AuditEntryView {
         }
     }
 
-    /// Returns the stored form. The error completes "entry N …".
-    pub fn stored(self) -> Result<AuditEntry, &'static str> {
-        let action = action_of(self.action_number)
-            .ok_or("has an action that this build doesn't recognize; use a newer build")?;
+    /// Returns the stored form.
+    ///
+    /// # Errors
+    /// The entry is malformed, or it was written by a newer build.
+    pub fn into_entry(self) -> Result<AuditEntry, InvalidEntry> {
+        let action = action_from_number(self.action_number).ok_or(InvalidEntry::UnknownAction)?;
         // Users read the action name and the ID, but the hash covers only their numeric forms.
         if action_word(action) != self.action || audit_id(self.index) != self.audit_id {
-            return Err(
-                "was altered: its action or audit_id doesn't match its action_number or index",
-            );
+            return Err(InvalidEntry::Inconsistent);
         }
         let hash = |text: &str| {
-            hex::FromHex::from_hex(text).map(Hash32).map_err(|_| "has a malformed hash")
+            hex::FromHex::from_hex(text).map(Hash32).map_err(|_| InvalidEntry::MalformedHash)
         };
         let ActorView { principal, source, request_id, method } = self.actor;
         let detail = |AuditDetailView { name, value, before }| AuditDetail { name, value, before };
@@ -143,7 +157,7 @@ pub fn audit_id(index: u64) -> String {
 
 /// Returns the actions that this build knows, with their numbers.
 pub fn actions() -> impl Iterator<Item = (u8, AuditAction)> {
-    (0..=u8::MAX).filter_map(|number| Some((number, action_of(number)?)))
+    (0..=u8::MAX).filter_map(|number| Some((number, action_from_number(number)?)))
 }
 
 /// Returns the name of an action in the API.
@@ -151,6 +165,6 @@ pub fn action_word(action: AuditAction) -> String {
     json!(action).as_str().unwrap_or_default().to_owned()
 }
 
-fn action_of(number: u8) -> Option<AuditAction> {
+fn action_from_number(number: u8) -> Option<AuditAction> {
     codec::decode(&codec::encode(&number)).ok()
 }

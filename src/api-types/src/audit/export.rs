@@ -2,7 +2,7 @@
 
 use std::io;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use utoipa::ToSchema;
@@ -13,7 +13,7 @@ use super::entry::{AuditEntryView, summary};
 const CSV_HEADER: &str = "\u{feff}chain,number,time,principal,method,source,request_id,action,target,result,count,details,previous,hash\r\n";
 
 /// The file format of an export.
-#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ExportFormat {
     /// One unmodified entry per line; can be verified.
@@ -46,7 +46,7 @@ impl ExportFormat {
                     .terminator(csv::Terminator::CRLF)
                     .from_writer(&mut lines);
                 for entry in entries {
-                    table.write_record(cells(entry).map(|cell| defused(&cell)))?;
+                    table.write_record(cells(entry).map(|cell| escape_formulas(&cell)))?;
                 }
                 table.flush()?;
             }
@@ -78,7 +78,7 @@ fn cells(entry: AuditEntryView) -> [String; 14] {
 
 /// Prefixes an apostrophe to text that a spreadsheet would evaluate as a formula. In many locales, spreadsheets
 /// split lines at semicolons or tabs, so a cell can also start after one of those.
-fn defused(cell: &str) -> String {
+fn escape_formulas(cell: &str) -> String {
     let mut safe = String::with_capacity(cell.len());
     for part in cell.split_inclusive([';', '\t', '\r', '\n']) {
         let start = part.trim_start_matches(|first: char| first.is_whitespace() || first == '"');

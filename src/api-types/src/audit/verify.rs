@@ -11,9 +11,9 @@ use peat_gateway_state::audit::entry_hash;
 use peat_gateway_state::ids::{Hash32, PublicKey};
 use peat_gateway_state::query::AuditFault;
 use peat_gateway_state::record::{AuditAction, AuditEntry, AuditHead, Checkpoint};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
-use super::entry::AuditEntryView;
+use super::entry::{AuditEntryView, InvalidEntry};
 
 /// The verification result for one chain.
 #[derive(Debug, Default, Serialize)]
@@ -34,7 +34,81 @@ pub struct Report {
     witnesses: u64,
     broken_at: Option<u64>,
     /// Why verification failed, if it did.
-    pub fault: Option<String>,
+    pub fault: Option<Fault>,
+}
+
+/// Why a chain failed verification. Serializes as its message.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Fault {
+    /// An entry failed verification.
+    #[error("entry {number} {fault}")]
+    Entry {
+        /// The entry's position in the chain.
+        number: u64,
+        /// What is wrong with the entry.
+        fault: EntryFault,
+    },
+    /// A trusted key was given, but the entries contain no checkpoint that covers them.
+    #[error("no checkpoint signs these entries; run `audit checkpoint` and export again")]
+    Unsigned,
+    /// Separately stored checkpoints were given, but none of them covers the entries.
+    #[error("none of the given checkpoints covers these entries")]
+    NotCovered,
+}
+
+impl Serialize for Fault {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// Why an entry failed verification. The message completes "entry N …".
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EntryFault {
+    /// The entry is malformed.
+    #[error(transparent)]
+    Invalid(#[from] InvalidEntry),
+    /// The entry doesn't directly follow the last valid entry.
+    #[error(
+        "follows entry {last}: entries are missing or out of order, or the export was filtered"
+    )]
+    OutOfSequence {
+        /// The number of the last valid entry.
+        last: u64,
+    },
+    /// The entry's `previous` differs from the previous entry's hash.
+    #[error("doesn't reference the hash of the previous entry")]
+    Unlinked,
+    /// The entry's content was changed after its hash was computed.
+    #[error("was altered: its hash doesn't match its content")]
+    Altered,
+    /// The checkpoint is malformed, or its signature doesn't verify.
+    #[error("is a checkpoint with an invalid signature")]
+    InvalidSignature,
+    /// The checkpoint has a valid signature by an unexpected key.
+    #[error("is signed by the key {found}, not by {expected}")]
+    WrongKey {
+        /// The key that signed the checkpoint.
+        found: PublicKey,
+        /// The trusted key, or else the key of the first checkpoint.
+        expected: PublicKey,
+    },
+    /// The checkpoint signs an entry after the end of the export.
+    #[error(
+        "signs entry {signed}, but the export ends at {last}: the export is older or was truncated"
+    )]
+    Truncated {
+        /// The number of the entry that the checkpoint signs.
+        signed: u64,
+        /// The number of the last entry in the export.
+        last: u64,
+    },
+    /// The checkpoint signs a different hash than the exported entry has.
+    #[error("signs a different entry {signed}: the chain was rewritten")]
+    Rewritten {
+        /// The number of the entry that the checkpoint signs.
+        signed: u64,
+    },
 }
 
 /// Verifies entries from any number of chains. Each chain's entries must be added in order.
@@ -68,31 +142,27 @@ impl Verifier {
             hashes: Vec::new(),
             key: self.trusted_key,
         });
-        chain.judge(entry, Chain::extend);
+        chain.apply_check(entry, Chain::extend);
     }
 
     /// Compares a separately stored checkpoint with the entries added so far. Ignores other kinds of entries.
     pub fn witness(&mut self, entry: AuditEntryView) {
         if let Some(chain) = self.chains.get_mut(&entry.chain) {
-            chain.judge(entry, |chain, entry| {
+            chain.apply_check(entry, |chain, entry| {
                 chain.report.witnesses += u64::from(chain.check_signature(entry)?);
                 Ok(())
             });
         }
     }
 
-    /// Returns a report for each chain. With `needs_witness`, a chain fails unless an external checkpoint covers it.
-    pub fn finish(self, needs_witness: bool) -> Vec<Report> {
+    /// Returns a report for each chain. With `needs_checkpoint`, a chain fails unless an external checkpoint covers it.
+    pub fn finish(self, needs_checkpoint: bool) -> Vec<Report> {
         let finish = |Chain { mut report, hashes, key }| {
             if self.trusted_key.is_some() && report.signed_through.is_none() {
-                let fault =
-                    "no checkpoint signs these entries; run `audit checkpoint` and export again";
-                report.fault.get_or_insert_with(|| fault.to_owned());
+                report.fault.get_or_insert(Fault::Unsigned);
             }
-            if needs_witness && report.witnesses == 0 {
-                report.fault.get_or_insert_with(|| {
-                    "none of the given checkpoints covers these entries".to_owned()
-                });
+            if needs_checkpoint && report.witnesses == 0 {
+                report.fault.get_or_insert(Fault::NotCovered);
             }
             report.intact = report.fault.is_none();
             report.head = hashes.last().filter(|_| report.intact).map(Hash32::to_string);
@@ -105,22 +175,22 @@ impl Verifier {
 
 impl Chain {
     /// Checks an entry, unless the chain is already broken.
-    fn judge(
+    fn apply_check(
         &mut self,
         entry: AuditEntryView,
-        check: impl FnOnce(&mut Self, &AuditEntry) -> Result<(), String>,
+        check: impl FnOnce(&mut Self, &AuditEntry) -> Result<(), EntryFault>,
     ) {
         let number = entry.number;
         if self.report.fault.is_none()
             && let Err(fault) =
-                entry.stored().map_err(str::to_owned).and_then(|entry| check(self, &entry))
+                entry.into_entry().map_err(EntryFault::from).and_then(|entry| check(self, &entry))
         {
             self.report.broken_at = Some(number);
-            self.report.fault = Some(format!("entry {number} {fault}"));
+            self.report.fault = Some(Fault::Entry { number, fault });
         }
     }
 
-    fn extend(&mut self, entry: &AuditEntry) -> Result<(), String> {
+    fn extend(&mut self, entry: &AuditEntry) -> Result<(), EntryFault> {
         if self.hashes.is_empty() {
             self.hashes.push(if entry.number > 1 { entry.previous } else { Hash32::default() });
         }
@@ -134,15 +204,9 @@ impl Chain {
             AuditHead { number, hash: self.hash_at(number).unwrap_or_default() },
         ) {
             None => {}
-            Some(AuditFault::Missing) => {
-                return Err(format!(
-                    "follows entry {number}: entries are missing or out of order, or the export was filtered"
-                ));
-            }
-            Some(AuditFault::Unlinked) => {
-                return Err("doesn't reference the hash of the previous entry".to_owned());
-            }
-            Some(_) => return Err("was altered: its hash doesn't match its content".to_owned()),
+            Some(AuditFault::Missing) => return Err(EntryFault::OutOfSequence { last: number }),
+            Some(AuditFault::Unlinked) => return Err(EntryFault::Unlinked),
+            Some(_) => return Err(EntryFault::Altered),
         }
         if !self.check_signature(entry)? {
             self.report.unsigned += 1;
@@ -153,27 +217,22 @@ impl Chain {
     }
 
     /// Returns whether the entry is a checkpoint that covers entries in the files.
-    fn check_signature(&mut self, entry: &AuditEntry) -> Result<bool, String> {
+    fn check_signature(&mut self, entry: &AuditEntry) -> Result<bool, EntryFault> {
         if entry.action != AuditAction::Checkpoint {
             return Ok(false);
         }
         let checkpoint = Checkpoint::of(entry)
             .filter(|checkpoint| is_signed(&self.report.chain, checkpoint))
-            .ok_or("is a checkpoint with an invalid signature")?;
+            .ok_or(EntryFault::InvalidSignature)?;
         let key = *self.key.get_or_insert(checkpoint.public_key);
         if checkpoint.public_key != key {
-            return Err(format!("is signed by the key {}, not by {key}", checkpoint.public_key));
+            return Err(EntryFault::WrongKey { found: checkpoint.public_key, expected: key });
         }
         let AuditHead { number, hash } = checkpoint.head;
         match self.hash_at(number) {
             _ if number < self.report.first => Ok(false),
-            None => Err(format!(
-                "signs entry {number}, but the export ends at {}: the export is older or was truncated",
-                self.last()
-            )),
-            Some(found) if found != hash => {
-                Err(format!("signs a different entry {number}: the chain was rewritten"))
-            }
+            None => Err(EntryFault::Truncated { signed: number, last: self.last() }),
+            Some(found) if found != hash => Err(EntryFault::Rewritten { signed: number }),
             Some(_) => {
                 if self.report.signed_through < Some(number) {
                     self.report.signed_through = Some(number);
@@ -189,8 +248,8 @@ impl Chain {
     }
 
     fn hash_at(&self, number: u64) -> Option<Hash32> {
-        let place = number.checked_sub(self.report.first - 1)?;
-        self.hashes.get(usize::try_from(place).ok()?).copied()
+        let offset = number.checked_sub(self.report.first - 1)?;
+        self.hashes.get(usize::try_from(offset).ok()?).copied()
     }
 }
 
