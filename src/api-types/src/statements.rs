@@ -15,9 +15,9 @@ use peat_gateway_state::ids::PublicKey;
 /// The action that a device's signature authorizes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// Enrollment.
+    /// The device requests admission to a formation.
     Enroll,
-    /// Certificate renewal.
+    /// The device requests a renewal of its certificate.
     Renew,
 }
 
