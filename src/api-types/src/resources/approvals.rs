@@ -1,25 +1,22 @@
 //! API types for the two-person rule and its approvals.
 
-use peat_gateway_control::Error;
-use peat_gateway_state::ids::{AppId, MeshNodeId};
 use peat_gateway_state::record::{Approval, GuardedAct};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::grants::invalid;
-
 /// An organization's two-person rule: whether dangerous actions require a second person's approval.
-#[derive(Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct TwoPersonRule {
+pub struct TwoPersonRule {
     /// Whether deleting the organization, exporting mesh credentials and ejecting a device require approval.
-    pub(crate) enabled: bool,
+    pub enabled: bool,
 }
 
 /// An action that requires a second person's approval.
-#[derive(Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
-pub(crate) enum ApprovalAct {
+#[expect(missing_docs, reason = "a doc comment on a field would change the schema")]
+pub enum ApprovalAct {
     /// Deleting the organization.
     DeleteOrganization,
     /// Exporting a formation's mesh credentials.
@@ -30,49 +27,35 @@ pub(crate) enum ApprovalAct {
     LiftRule,
 }
 
-impl ApprovalAct {
-    pub(crate) fn read(&self) -> Result<GuardedAct, Error> {
-        let app = |id: &str| AppId::parse(id).map_err(invalid("invalid_app_id", "/act/app_id"));
-        Ok(match self {
-            Self::DeleteOrganization => GuardedAct::DeleteOrganization,
-            Self::ExportCredentials { app_id } => GuardedAct::ExportCredentials(app(app_id)?),
-            Self::EjectNode { app_id, node_id } => GuardedAct::EjectNode {
-                app_id: app(app_id)?,
-                node_id: MeshNodeId::parse(node_id)
-                    .map_err(invalid("invalid_node_id", "/act/node_id"))?,
-            },
-            Self::LiftRule => GuardedAct::LiftRule,
-        })
-    }
-}
-
 /// A request for a second person's approval of a dangerous action.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ActApprovalBody {
-    pub(crate) act: ApprovalAct,
+#[expect(missing_docs, reason = "a doc comment on a field would change the schema")]
+pub struct ActApprovalBody {
+    pub act: ApprovalAct,
     /// Why the action is needed; shown to the approver and recorded in the audit log.
-    pub(crate) reason: String,
+    pub reason: String,
 }
 
 /// An approval request. Once it is approved, the requester can perform the action once.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ApprovalView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[expect(missing_docs, reason = "a doc comment on a field would change the schema")]
+pub struct ApprovalView {
     /// The ID used to approve or deny the request.
-    pub(crate) approval_id: String,
-    pub(crate) act: ApprovalAct,
+    pub approval_id: String,
+    pub act: ApprovalAct,
     /// A human-readable description of the action.
-    pub(crate) description: String,
+    pub description: String,
     /// The requester's reason for the action.
-    pub(crate) reason: String,
+    pub reason: String,
     /// The principal that made the request and can perform the action.
-    pub(crate) requested_by: String,
+    pub requested_by: String,
     /// Unix time of the request, in ms.
-    pub(crate) requested_at: u64,
+    pub requested_at: u64,
     /// The principal that approved the request; null while it is pending.
-    pub(crate) approved_by: Option<String>,
+    pub approved_by: Option<String>,
     /// Unix time in ms at which the request expires if unused.
-    pub(crate) expires_at: u64,
+    pub expires_at: u64,
 }
 
 impl From<Approval> for ApprovalView {

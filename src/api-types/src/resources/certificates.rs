@@ -1,19 +1,20 @@
 //! API types for certificates and revocations.
 
-use peat_gateway_control::Error;
-use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{Certificate, Grounds, Revocation, Tier, Voucher, permission};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::is_default;
+
 /// A device's tier in the mesh hierarchy.
-#[derive(Clone, Copy, Serialize, Deserialize, ToSchema)]
-pub(crate) enum TierName {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub enum TierName {
     /// The highest tier, called Enterprise in the mesh protocol.
     Authority,
     /// The tier of relays, called Regional in the mesh protocol.
     Infrastructure,
     /// The tier of devices, called Tactical in the mesh protocol.
+    #[default]
     Endpoint,
     /// The lowest tier, for sensors.
     Edge,
@@ -48,102 +49,88 @@ const ADMIN: u32 = 0x08;
 const SAME_BITS: u32 = (permission::RELAY | permission::EMERGENCY | permission::ENROLL) as u32;
 
 /// A device's tier and permissions.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Rights {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Rights {
     /// The device's tier in the mesh hierarchy.
-    pub(crate) tier: TierName,
+    pub tier: TierName,
     /// The device's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
     /// (administer).
-    pub(crate) permissions: u32,
+    pub permissions: u32,
 }
 
 impl Rights {
-    pub(crate) fn of(tier: Tier, permissions: u8) -> Self {
-        Self { tier: tier.into(), permissions: Self::shown(permissions) }
+    /// Converts a tier and permissions from the mesh wire format.
+    pub fn from_mesh(tier: Tier, permissions: u8) -> Self {
+        Self { tier: tier.into(), permissions: Self::permissions_from_mesh(permissions) }
     }
 
     /// Converts permissions from the mesh wire format to the API format.
-    pub(crate) fn shown(permissions: u8) -> u32 {
+    pub fn permissions_from_mesh(permissions: u8) -> u32 {
         let admin = if permissions & permission::ADMIN == 0 { 0 } else { ADMIN };
         u32::from(permissions) & SAME_BITS | admin
     }
 
-    /// Converts permissions from the API format to the mesh wire format.
-    pub(crate) fn on_wire(permissions: u32) -> Result<u8, Error> {
+    /// Converts permissions from the API format to the mesh wire format; `None` if an unknown bit is set.
+    pub fn permissions_to_mesh(permissions: u32) -> Option<u8> {
         if permissions & !(SAME_BITS | ADMIN) != 0 {
-            let detail = "permissions must be a sum of 1, 2, 4 and 8";
-            return Err(Error::field("invalid_permissions", "/permissions", detail));
+            return None;
         }
         let same = u8::try_from(permissions & SAME_BITS).unwrap_or_default();
-        Ok(if permissions & ADMIN == 0 { same } else { same | permission::ADMIN })
+        Some(if permissions & ADMIN == 0 { same } else { same | permission::ADMIN })
     }
 }
 
-pub(crate) fn public_key(text: &str) -> Result<PublicKey, Error> {
-    parse_key(text).ok_or_else(|| {
-        let detail = "the public key must be 64 hexadecimal digits";
-        Error::field("invalid_public_key", "/public_key", detail)
-    })
-}
-
-pub(crate) fn encoded(text: &str) -> Result<Vec<u8>, Error> {
-    hex::decode(text).map_err(|_| {
-        let detail = "the certificate must be encoded in hexadecimal";
-        Error::field("invalid_certificate", "/certificate", detail)
-    })
-}
-
 /// A device's latest certificate.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct CertificateView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CertificateView {
     /// The device's node ID; unique in the formation.
-    pub(crate) node_id: String,
+    pub node_id: String,
     /// Equal to `node_id`. Prefer `node_id`, because `peer_id` is an endpoint ID elsewhere.
     #[schema(deprecated)]
-    pub(crate) peer_id: String,
+    pub peer_id: String,
     /// The first 8 bytes of `public_key`, in hexadecimal.
-    pub(crate) fingerprint: String,
+    pub fingerprint: String,
     /// The device's Ed25519 public key: 64 hexadecimal digits.
-    pub(crate) public_key: String,
+    pub public_key: String,
     /// The certificate's serial number: unique in the cluster, never reused, and equal to the
     /// `index` of its audit entry.
-    pub(crate) serial: u64,
+    pub serial: u64,
     /// 1 for the key's first certificate, incremented by each renewal.
-    pub(crate) generation: u32,
+    pub generation: u32,
     /// The tier and permissions that the certificate grants.
     #[serde(flatten)]
-    pub(crate) rights: Rights,
+    pub rights: Rights,
     /// Unix time in ms at which the certificate was issued.
-    pub(crate) issued_at: u64,
+    pub issued_at: u64,
     /// Unix time in ms at which the certificate expires; null if it never does.
-    pub(crate) valid_until: Option<u64>,
+    pub valid_until: Option<u64>,
     /// Like `valid_until`, but 0 means never. Prefer `valid_until`.
     #[schema(deprecated)]
-    pub(crate) expires_at: u64,
+    pub expires_at: u64,
     /// Unix time in ms from which the certificate can be renewed. Present only in the response to a
     /// renewal.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) renew_after: Option<u64>,
+    pub renew_after: Option<u64>,
     /// Whether the certificate was revoked.
-    pub(crate) revoked: bool,
+    pub revoked: bool,
     /// Unix time in ms of the revocation; null unless the certificate is revoked.
-    pub(crate) revoked_at: Option<u64>,
+    pub revoked_at: Option<u64>,
     /// The signer's key: the mesh's authority, or a device with permission to enroll others.
-    pub(crate) issuer: String,
+    pub issuer: String,
     /// How the key was first admitted: `open`, `token/<id>`, `request`, `operator`, `provider/<id>`, or
     /// `delegate/<key>`.
-    pub(crate) grounds: String,
+    pub grounds: String,
     /// The identity whose credential admitted the device; present only if an identity provider attested it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) vouched_for: Option<VoucherView>,
+    pub vouched_for: Option<VoucherView>,
     /// The principal that requested this certificate.
-    pub(crate) issued_by: String,
+    pub issued_by: String,
     /// The certificate in the mesh's wire format, in hexadecimal.
-    pub(crate) certificate: String,
+    pub certificate: String,
 }
 
 /// Returns a certificate's expiration time, or `None` if it never expires, which certificates encode as 0.
-pub(crate) fn valid_until(expires_at: u64) -> Option<u64> {
+pub fn certificate_valid_until(expires_at: u64) -> Option<u64> {
     (expires_at != 0).then_some(expires_at)
 }
 
@@ -157,15 +144,15 @@ impl From<Certificate> for CertificateView {
             public_key: key,
             serial: certificate.serial,
             generation: certificate.generation,
-            rights: Rights::of(certificate.tier, certificate.permissions),
+            rights: Rights::from_mesh(certificate.tier, certificate.permissions),
             issued_at: certificate.issued_at,
-            valid_until: valid_until(certificate.expires_at),
+            valid_until: certificate_valid_until(certificate.expires_at),
             expires_at: certificate.expires_at,
             renew_after: None,
             revoked: certificate.revoked_at.is_some(),
             revoked_at: certificate.revoked_at,
             issuer: certificate.issuer.to_string(),
-            vouched_for: VoucherView::of(&certificate.grounds),
+            vouched_for: VoucherView::from_grounds(&certificate.grounds),
             grounds: match certificate.grounds {
                 Grounds::Open => "open".to_owned(),
                 Grounds::Token(token) => format!("token/{token}"),
@@ -181,83 +168,87 @@ impl From<Certificate> for CertificateView {
 }
 
 impl CertificateView {
-    pub(crate) fn renewed(certificate: Certificate) -> Self {
+    /// Converts a certificate for the response to a renewal, which includes `renew_after`.
+    pub fn renewed(certificate: Certificate) -> Self {
         Self { renew_after: certificate.renew_after(), ..Self::from(certificate) }
     }
 }
 
 /// A request to issue a certificate for a key.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct CertificateBody {
+pub struct CertificateBody {
     /// The device's node ID: 1 to 255 bytes.
-    pub(crate) node_id: String,
+    pub node_id: String,
     /// The device's Ed25519 public key: 64 hexadecimal digits. Required unless `derive_key` is set.
-    pub(crate) public_key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_key: Option<String>,
     /// Certifies the key that peat-node derives from `node_id` and the formation's shared key.
-    #[serde(default)]
-    pub(crate) derive_key: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub derive_key: bool,
     /// The tier that the certificate grants.
-    pub(crate) tier: TierName,
+    pub tier: TierName,
     /// The device's permissions, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8
     /// (administer).
-    #[serde(default)]
-    pub(crate) permissions: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub permissions: u32,
     /// The certificate's lifetime in ms; 0 means no expiry. Default: the formation's setting; with
     /// `derive_key` no expiry, because peat-node can't renew.
-    pub(crate) certificate_validity_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_validity_ms: Option<u64>,
 }
 
 /// A certificate to register, signed by a device with permission to enroll others.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RegistrationBody {
+pub struct RegistrationBody {
     /// The certificate in the mesh's wire format, in hexadecimal.
-    pub(crate) certificate: String,
+    pub certificate: String,
 }
 
 /// The reason for a revocation, and whether to eject the key.
-#[derive(Default, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RevocationBody {
+pub struct RevocationBody {
     /// Why the certificate is revoked; at most 1024 bytes.
-    #[serde(default)]
-    pub(crate) reason: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
     /// Whether to also revoke the certificates that the device signed, transitively.
-    #[serde(default)]
-    pub(crate) eject: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub eject: bool,
     /// Selects the certificate by its public key (64 hexadecimal digits), if the node ID has had
     /// several keys. A key that is already revoked can still be ejected.
-    pub(crate) public_key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_key: Option<String>,
 }
 
 /// A revoked certificate.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct RevokedView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RevokedView {
     /// The certificate; omitted if the node ID has since been assigned to another key.
     #[serde(flatten)]
-    pub(crate) certificate: Option<CertificateView>,
+    pub certificate: Option<CertificateView>,
     /// The number of additional certificates revoked by the ejection.
-    pub(crate) others: u32,
+    pub others: u32,
 }
 
 /// A key that must no longer be trusted in the formation.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct RevocationView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RevocationView {
     /// The revoked public key, in hexadecimal.
-    pub(crate) public_key: String,
+    pub public_key: String,
     /// The node ID that the key was certified for.
-    pub(crate) node_id: String,
+    pub node_id: String,
     /// The serial of the key's last certificate.
-    pub(crate) serial: u64,
+    pub serial: u64,
     /// Unix time in ms at which the key was revoked.
-    pub(crate) revoked_at: u64,
+    pub revoked_at: u64,
     /// The principal that requested the revocation.
-    pub(crate) revoked_by: String,
+    pub revoked_by: String,
     /// The reason that was given for the revocation.
-    pub(crate) reason: String,
+    pub reason: String,
     /// The node ID of the device whose ejection revoked this key; null for a direct revocation.
-    pub(crate) ejected_with: Option<String>,
+    pub ejected_with: Option<String>,
 }
 
 impl From<Revocation> for RevocationView {
@@ -275,29 +266,25 @@ impl From<Revocation> for RevocationView {
 }
 
 /// The identity whose credential admitted a device, and the admission rule that matched.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct VoucherView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct VoucherView {
     /// The user or machine that the credential identifies.
-    pub(crate) name: String,
+    pub name: String,
     /// The credential type: `oidc`, `saml` or `certificate`.
-    pub(crate) method: String,
+    pub method: String,
     /// The identity provider that issued the credential.
-    pub(crate) idp_id: String,
+    pub idp_id: String,
     /// The rule that admitted the device; it may have changed since.
-    pub(crate) rule_id: String,
+    pub rule_id: String,
     /// A hash that identifies the credential without revealing it: 64 hexadecimal digits.
-    pub(crate) proof_hash: String,
+    pub proof_hash: String,
 }
 
 impl VoucherView {
-    pub(crate) fn of(grounds: &Grounds) -> Option<Self> {
+    /// Returns the identity, if an identity provider attested the device.
+    pub fn from_grounds(grounds: &Grounds) -> Option<Self> {
         let Grounds::Provider(voucher) = grounds else { return None };
         let Voucher { idp_id, name, method, proof_hash, rule_id } = Voucher::clone(voucher);
         Some(Self { name, method, idp_id, rule_id, proof_hash: proof_hash.to_string() })
     }
-}
-
-/// Parses a public key from a path or body.
-fn parse_key(text: &str) -> Option<PublicKey> {
-    PublicKey::from_hex(&text.to_ascii_lowercase())
 }

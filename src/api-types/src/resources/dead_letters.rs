@@ -1,18 +1,16 @@
 //! API types for dead letters.
 
-use peat_gateway_control::Error;
-use peat_gateway_control::sinks::letters::OpenedLetter;
-use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::record::{AnswerHeader, DeadLetter, LetterChoice, LetterState};
+use peat_gateway_state::record::{DeadLetter, LetterState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::journal::EventView;
+use super::is_default;
+use crate::EventView;
 
 /// Whether a dead letter is waiting for an operator or is due for delivery.
-#[derive(Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum StateView {
+pub enum StateView {
     /// The sink rejected the event. It is retained until an operator redrives or discards it.
     Refused,
     /// The dead letter is delivered as soon as its document has no earlier rejected dead letter.
@@ -21,26 +19,26 @@ pub(crate) enum StateView {
 
 /// A dead letter: an event that was removed from its sink's queue, either because the sink rejected it
 /// or because it follows a rejected event of the same document.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct LetterView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct LetterView {
     /// The event's position in the organization's journal, which also identifies the dead letter.
-    pub(crate) sequence: u64,
+    pub sequence: u64,
     /// The event ID, in hexadecimal.
-    pub(crate) event_id: String,
+    pub event_id: String,
     /// The formation that the document belongs to.
-    pub(crate) app_id: String,
+    pub app_id: String,
     /// The document's key.
-    pub(crate) document_id: String,
+    pub document_id: String,
     /// Whether the dead letter is waiting for an operator or is due for delivery.
-    pub(crate) state: StateView,
+    pub state: StateView,
     /// The number of delivery attempts so far; 0 if the event is only blocked by an earlier one.
-    pub(crate) attempts: u32,
+    pub attempts: u32,
     /// The destination's last response to this event.
-    pub(crate) answer: String,
+    pub answer: String,
     /// Unix time in ms at which the event was dead-lettered.
-    pub(crate) set_aside_at: u64,
+    pub set_aside_at: u64,
     /// Unix time in ms at which the event was last rejected; null if it was never rejected.
-    pub(crate) refused_at: Option<u64>,
+    pub refused_at: Option<u64>,
 }
 
 impl From<DeadLetter> for LetterView {
@@ -63,102 +61,80 @@ impl From<DeadLetter> for LetterView {
 }
 
 /// A dead letter with its event.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct OpenedLetterView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[expect(missing_docs, reason = "a doc comment on a field would change the schema")]
+pub struct OpenedLetterView {
     #[serde(flatten)]
-    pub(crate) letter: LetterView,
+    pub letter: LetterView,
     /// The event that wasn't delivered.
-    pub(crate) event: EventView,
+    pub event: EventView,
     /// The headers of a webhook's last response: at most 24, and 1 KiB in total.
-    pub(crate) answer_headers: Vec<AnswerHeaderView>,
+    pub answer_headers: Vec<AnswerHeaderView>,
 }
 
 /// A header of the response with which a webhook rejected an event.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct AnswerHeaderView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct AnswerHeaderView {
     /// The header's name, in lowercase.
-    pub(crate) name: String,
+    pub name: String,
     /// The header value; null if it was not stored because it may be a secret, such as a cookie.
-    pub(crate) value: Option<String>,
-}
-
-impl From<OpenedLetter> for OpenedLetterView {
-    fn from(OpenedLetter { mut letter, event }: OpenedLetter) -> Self {
-        let headers = letter.answer_headers.take().into_iter().flatten();
-        let answer_headers =
-            headers.map(|AnswerHeader { name, value }| AnswerHeaderView { name, value }).collect();
-        Self { letter: letter.into(), event: event.into(), answer_headers }
-    }
+    pub value: Option<String>,
 }
 
 /// Selects the dead letters that match all specified fields.
-#[derive(Default, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct Choice {
+pub struct Choice {
     /// Only dead letters with these sequence numbers.
-    pub(crate) sequences: Vec<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sequences: Vec<u64>,
     /// Only dead letters of this formation.
-    pub(crate) app_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub app_id: Option<String>,
     /// Only dead letters of the document with this key.
-    pub(crate) document_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub document_id: Option<String>,
     /// Only dead letters whose last response from the sink contains this text (case-insensitive).
-    pub(crate) answer: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answer: Option<String>,
     /// Only events that were dead-lettered at or after this Unix time in ms.
-    pub(crate) from: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<u64>,
     /// Only events that were dead-lettered before this Unix time in ms.
-    pub(crate) until: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<u64>,
     /// Selects all dead letters; required if no other field is set.
-    pub(crate) all: bool,
-}
-
-impl Choice {
-    pub(crate) fn parse(self) -> Result<LetterChoice, Error> {
-        let choice = LetterChoice {
-            sequences: self.sequences,
-            app_id: self.app_id.map(AppId::from_trusted),
-            document: self.document_id.map(DocumentKey::from_trusted),
-            answer: self.answer,
-            from: self.from,
-            until: self.until,
-        };
-        if (choice == LetterChoice::default()) != self.all {
-            return Err(Error::field(
-                "invalid_choice",
-                "/which",
-                "specify either criteria for the dead letters or {\"all\": true}, not both",
-            ));
-        }
-        Ok(choice)
-    }
+    #[serde(skip_serializing_if = "is_default")]
+    pub all: bool,
 }
 
 /// A request to redeliver dead letters.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RedriveBody {
+pub struct RedriveBody {
     /// Selects the dead letters that match all specified criteria; `{"all": true}` selects all of them.
-    pub(crate) which: Choice,
+    pub which: Choice,
     /// Counts the selected dead letters without changing anything.
-    #[serde(default)]
-    pub(crate) dry_run: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub dry_run: bool,
 }
 
 /// A request to discard dead letters.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct DiscardBody {
+pub struct DiscardBody {
     /// Selects the dead letters that match all specified criteria; `{"all": true}` selects all of them.
-    pub(crate) which: Choice,
+    pub which: Choice,
     /// The reason for discarding, for the audit log.
-    pub(crate) reason: String,
+    pub reason: String,
     /// Counts the selected dead letters without changing anything.
-    #[serde(default)]
-    pub(crate) dry_run: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub dry_run: bool,
 }
 
 /// The number of dead letters selected by a redrive or a discard.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct CountView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CountView {
     /// The number of dead letters that matched.
-    pub(crate) letters: u64,
+    pub letters: u64,
 }

@@ -1,55 +1,52 @@
 //! API types for a sink's cursor, delivery attempts and seeks.
 
-use peat_gateway_control::sinks::Seek;
-use peat_gateway_control::sinks::status::Progress;
-use peat_gateway_state::command::SeekTarget;
-use peat_gateway_state::record::{Attempt, SinkStart};
+use peat_gateway_state::record::Attempt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// A sink's position in its organization's journal.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct CursorView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CursorView {
     /// Every event up to and including this sequence is acknowledged.
-    pub(crate) acknowledged: u64,
+    pub acknowledged: u64,
     /// Inclusive ranges of sequence numbers above `acknowledged` that are also acknowledged.
-    pub(crate) ahead: Vec<(u64, u64)>,
+    pub ahead: Vec<(u64, u64)>,
     /// The sequence number of the newest event in the journal.
-    pub(crate) head: u64,
+    pub head: u64,
     /// The number of events up to `head` that aren't acknowledged.
-    pub(crate) lag: u64,
+    pub lag: u64,
     /// The epoch of the leader that last wrote the cursor.
-    pub(crate) epoch: u64,
+    pub epoch: u64,
     /// Unix time in ms at which the cursor was last written.
-    pub(crate) updated_at: u64,
+    pub updated_at: u64,
     /// The number of dead letters: events that the sink rejected, and events that are blocked by them.
-    pub(crate) dead_letters: u64,
+    pub dead_letters: u64,
     /// The first and last sequence numbers of the events that the journal dropped while the sink was last
     /// stopped; null if there were none. The sink received the current documents instead.
-    pub(crate) missed: Option<(u64, u64)>,
+    pub missed: Option<(u64, u64)>,
 }
 
 /// One attempt to deliver one or more events.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct AttemptView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct AttemptView {
     /// Unix time in ms at which the attempt finished.
-    pub(crate) ended_at: u64,
+    pub ended_at: u64,
     /// How long the attempt took, in ms.
-    pub(crate) duration_ms: u64,
+    pub duration_ms: u64,
     /// The sequence number of the first event; 0 for a test.
-    pub(crate) sequence: u64,
+    pub sequence: u64,
     /// The number of events sent.
-    pub(crate) events: u64,
+    pub events: u64,
     /// The total size of the sent events, in bytes.
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     /// A summary of the request to the destination, without credentials.
-    pub(crate) request: String,
+    pub request: String,
     /// Whether the destination accepted the events.
-    pub(crate) delivered: bool,
+    pub delivered: bool,
     /// The HTTP status of the destination's response; null if there was no HTTP response.
-    pub(crate) status: Option<u16>,
+    pub status: Option<u16>,
     /// A description of the response or the error, without credentials.
-    pub(crate) answer: String,
+    pub answer: String,
 }
 
 impl From<Attempt> for AttemptView {
@@ -80,18 +77,18 @@ impl From<Attempt> for AttemptView {
 }
 
 /// A request to move a sink's cursor.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct SeekBody {
+pub struct SeekBody {
     /// The position from which delivery continues: `"beginning"`, `"end"`, `"snapshot"`,
     /// `{"sequence": n}` or `{"time_ms": n}`.
-    pub(crate) to: SeekPosition,
+    pub to: SeekPosition,
 }
 
 /// A position in the journal.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum SeekPosition {
+pub enum SeekPosition {
     /// The oldest event in the journal.
     Beginning,
     /// The next new event.
@@ -102,31 +99,4 @@ pub(crate) enum SeekPosition {
     Sequence(u64),
     /// The first event in the journal that was observed at or after this Unix time in ms.
     TimeMs(u64),
-}
-
-impl From<Progress> for CursorView {
-    fn from(Progress { cursor, head, lag }: Progress) -> Self {
-        Self {
-            acknowledged: cursor.acknowledged,
-            ahead: cursor.ahead,
-            head,
-            lag,
-            epoch: cursor.epoch.0,
-            updated_at: cursor.updated_at,
-            dead_letters: cursor.letters.map_or(0, |count| count.letters),
-            missed: cursor.missed,
-        }
-    }
-}
-
-impl From<SeekPosition> for Seek {
-    fn from(to: SeekPosition) -> Self {
-        match to {
-            SeekPosition::Beginning => Seek::To(SeekTarget::Start(SinkStart::Earliest)),
-            SeekPosition::End => Seek::To(SeekTarget::Start(SinkStart::Now)),
-            SeekPosition::Snapshot => Seek::To(SeekTarget::Start(SinkStart::Snapshot)),
-            SeekPosition::Sequence(sequence) => Seek::To(SeekTarget::Sequence(sequence)),
-            SeekPosition::TimeMs(time_ms) => Seek::Time(time_ms),
-        }
-    }
 }

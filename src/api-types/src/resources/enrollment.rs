@@ -1,18 +1,17 @@
 //! API types for enrollments, renewals and requests that are pending approval.
 
-use peat_gateway_api_types::audit::entry::audit_id;
-use peat_gateway_control::Error;
-use peat_gateway_control::enrollment::Enrolled;
-use peat_gateway_control::enrollment::requests::Approval;
 use peat_gateway_state::record::EnrollmentRequest;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::certificates::{Rights, TierName, valid_until};
+use super::is_default;
+use super::secrets::redacted_debug;
+use crate::audit::entry::audit_id;
+use crate::{Rights, TierName};
 
 /// Whether the device is enrolled or must retry.
-#[derive(Serialize, ToSchema)]
-pub(crate) enum Decision {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub enum Decision {
     /// The device is enrolled, with this tier and these permissions.
     Approved(Rights),
     /// Waiting for an operator's decision, or for a user to approve the device code. Retry later with the
@@ -23,53 +22,50 @@ pub(crate) enum Decision {
 }
 
 /// The response to a device's enrollment request.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct EnrolledView {
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct EnrolledView {
     /// Whether the device is enrolled or must retry.
-    pub(crate) decision: Decision,
+    pub decision: Decision,
     /// The `audit_id` of this decision's entry in the organization's audit log: 16 hexadecimal
     /// digits, all zero while a device code is pending.
-    pub(crate) audit_id: String,
+    pub audit_id: String,
     /// The certificate in the mesh's wire format, in hexadecimal; null while the request is
     /// pending.
-    pub(crate) certificate: Option<String>,
+    pub certificate: Option<String>,
     /// The ID of the mesh that the device was admitted to; null while the request is pending.
-    pub(crate) mesh_id: Option<String>,
+    pub mesh_id: Option<String>,
     /// The public key of the authority that signs the mesh's certificates, in hexadecimal; null
     /// while the request is pending.
-    pub(crate) authority_public_key: Option<String>,
+    pub authority_public_key: Option<String>,
     /// The secret that admits the device to the mesh: 64 hexadecimal digits. Absent while the
     /// request is pending, and if the formation's `shares_secret` is false.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) formation_secret: Option<String>,
+    pub formation_secret: Option<String>,
     /// Unix time in ms at which the certificate expires; null if it never does, and while the
     /// request is pending.
-    pub(crate) valid_until: Option<u64>,
+    pub valid_until: Option<u64>,
     /// Like `valid_until`, but 0 means never. Prefer `valid_until`.
     #[schema(deprecated)]
-    pub(crate) expires_at: Option<u64>,
+    pub expires_at: Option<u64>,
     /// Unix time in ms from which the `renew` endpoint, or a repeated enrollment request, renews the
     /// certificate.
-    pub(crate) renew_after: Option<u64>,
+    pub renew_after: Option<u64>,
 }
 
-impl EnrolledView {
-    pub(crate) fn enrolled(enrolled: Enrolled) -> Self {
-        let Enrolled { certificate, mesh_id, authority, formation_secret, renew_after } = enrolled;
-        Self {
-            decision: Decision::Approved(Rights::of(certificate.tier, certificate.permissions)),
-            audit_id: audit_id(certificate.serial),
-            certificate: Some(hex::encode(&certificate.encoded)),
-            mesh_id: Some(mesh_id),
-            authority_public_key: Some(authority.to_string()),
-            formation_secret: formation_secret.map(|secret| hex::encode(secret.as_slice())),
-            valid_until: valid_until(certificate.expires_at),
-            expires_at: Some(certificate.expires_at),
-            renew_after,
-        }
-    }
+redacted_debug!(EnrolledView {
+    decision,
+    audit_id,
+    certificate,
+    mesh_id,
+    authority_public_key,
+    valid_until,
+    expires_at,
+    renew_after,
+});
 
-    pub(crate) fn pending(decision: Decision, audit_index: u64) -> Self {
+impl EnrolledView {
+    /// Returns the response to a device that must retry. `audit_index` is the log index of the decision.
+    pub fn pending(decision: Decision, audit_index: u64) -> Self {
         Self {
             decision,
             audit_id: audit_id(audit_index),
@@ -85,35 +81,37 @@ impl EnrolledView {
 }
 
 /// A device's request to renew its certificate.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RenewBody {
+pub struct RenewBody {
     /// The device's current certificate, in hexadecimal.
-    pub(crate) certificate: String,
+    pub certificate: String,
     /// Unix time in ms at which the device signed the request.
-    pub(crate) timestamp_ms: u64,
+    pub timestamp_ms: u64,
     /// The device's Ed25519 signature, 128 hexadecimal digits, over the line
     /// `peat-gateway renew {org_id}/{app_id} {timestamp_ms} {node_id}`.
-    pub(crate) signature: String,
+    pub signature: String,
 }
 
+redacted_debug!(RenewBody { certificate, timestamp_ms });
+
 /// An enrollment request that is pending approval or was denied.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct EnrollmentRequestView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct EnrollmentRequestView {
     /// The device's public key in hexadecimal, which identifies its enrollment request.
-    pub(crate) public_key: String,
+    pub public_key: String,
     /// The node ID that the device requested.
-    pub(crate) node_id: String,
+    pub node_id: String,
     /// The tier that the device requested.
-    pub(crate) tier: TierName,
+    pub tier: TierName,
     /// The source address of the request.
-    pub(crate) source: String,
+    pub source: String,
     /// Unix time in ms at which the device made the request.
-    pub(crate) requested_at: u64,
+    pub requested_at: u64,
     /// Unix time in ms at which the request expires.
-    pub(crate) forgotten_at: u64,
+    pub forgotten_at: u64,
     /// Why the request was denied; null while it is pending.
-    pub(crate) denied: Option<String>,
+    pub denied: Option<String>,
 }
 
 impl From<EnrollmentRequest> for EnrollmentRequestView {
@@ -131,37 +129,28 @@ impl From<EnrollmentRequest> for EnrollmentRequestView {
 }
 
 /// An operator's approval of a pending device, with the tier and permissions to grant.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ApprovalBody {
+pub struct ApprovalBody {
     /// The node ID that the operator saw in the request. If the request's node ID has since changed,
     /// the approval fails with 412.
-    pub(crate) node_id: String,
+    pub node_id: String,
     /// The tier to grant, regardless of the tier that the device requested. Default: `Endpoint`.
-    pub(crate) tier: Option<TierName>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tier: Option<TierName>,
     /// The permissions to grant, as a sum of 1 (relay), 2 (emergency), 4 (enroll others) and 8 (administer).
-    #[serde(default)]
-    pub(crate) permissions: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub permissions: u32,
     /// The certificate's lifetime in ms; 0 means no expiry. Default: the formation's setting.
-    pub(crate) certificate_validity_ms: Option<u64>,
-}
-
-impl ApprovalBody {
-    pub(crate) fn parse(self) -> Result<Approval, Error> {
-        Ok(Approval {
-            node_id: self.node_id,
-            tier: self.tier.map(Into::into),
-            permissions: Rights::on_wire(self.permissions)?,
-            validity_ms: self.certificate_validity_ms,
-        })
-    }
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_validity_ms: Option<u64>,
 }
 
 /// An operator's denial of a pending device.
-#[derive(Default, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct DenialBody {
+pub struct DenialBody {
     /// The reason for the denial, which is returned to the device.
-    #[serde(default)]
-    pub(crate) reason: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
 }

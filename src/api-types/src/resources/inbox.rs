@@ -1,71 +1,74 @@
 //! API types for pending devices across all formations.
 
-use peat_gateway_control::enrollment::inbox::PlacedRequest;
+use peat_gateway_state::ids::{AppId, OrgId};
+use peat_gateway_state::record::EnrollmentRequest;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::enrollment::{ApprovalBody, DenialBody, EnrollmentRequestView};
+use crate::{ApprovalBody, DenialBody, EnrollmentRequestView};
 
 /// A device's enrollment request, with its formation.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct InboxEntry {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[expect(missing_docs, reason = "a doc comment on a field would change the schema")]
+pub struct InboxEntry {
     /// The organization's ID.
-    pub(crate) org_id: String,
+    pub org_id: String,
     /// The formation's ID.
-    pub(crate) app_id: String,
+    pub app_id: String,
     #[serde(flatten)]
-    pub(crate) request: EnrollmentRequestView,
+    pub request: EnrollmentRequestView,
 }
 
 /// A batch of enrollment decisions.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct DecisionsBody {
+pub struct DecisionsBody {
     /// The approvals and denials to apply; at most 100.
-    pub(crate) decisions: Vec<DeviceDecision>,
+    pub decisions: Vec<DeviceDecision>,
 }
 
 /// A decision on one device.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct DeviceDecision {
+pub struct DeviceDecision {
     /// The organization's ID.
-    pub(crate) org_id: String,
+    pub org_id: String,
     /// The formation's ID.
-    pub(crate) app_id: String,
+    pub app_id: String,
     /// The device's public key in hexadecimal, which identifies its enrollment request.
-    pub(crate) public_key: String,
+    pub public_key: String,
     /// Whether to approve or deny the device, with the options for that decision.
-    pub(crate) decision: ApprovalOrDenial,
+    pub decision: ApprovalOrDenial,
 }
 
 /// The request body of the `approve` or `deny` endpoint, keyed by the endpoint name.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum ApprovalOrDenial {
+#[expect(missing_docs, reason = "a doc comment on a field would change the schema")]
+pub enum ApprovalOrDenial {
     Approve(ApprovalBody),
     Deny(DenialBody),
 }
 
 /// The outcome of one approval or denial in a batch.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct DecisionResult {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct DecisionResult {
     /// The organization's ID.
-    pub(crate) org_id: String,
+    pub org_id: String,
     /// The formation's ID.
-    pub(crate) app_id: String,
+    pub app_id: String,
     /// The device's public key in hexadecimal, which identifies its enrollment request.
-    pub(crate) public_key: String,
+    pub public_key: String,
     /// The HTTP status that the decision would have returned as a separate request.
-    pub(crate) status: u16,
+    pub status: u16,
     /// The error code; null if the decision was applied.
-    pub(crate) code: Option<String>,
+    pub code: Option<String>,
     /// Why the decision failed; null if it was applied.
-    pub(crate) detail: Option<String>,
+    pub detail: Option<String>,
 }
 
-impl From<PlacedRequest> for InboxEntry {
-    fn from((org, app, request): PlacedRequest) -> Self {
+impl From<(OrgId, AppId, EnrollmentRequest)> for InboxEntry {
+    fn from((org, app, request): (OrgId, AppId, EnrollmentRequest)) -> Self {
         Self { org_id: org.to_string(), app_id: app.to_string(), request: request.into() }
     }
 }

@@ -1,15 +1,17 @@
 //! API type for job requests.
 
-use peat_gateway_control::jobs::JobKind;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::JobKind;
+
 /// A job to start.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct JobBody {
+pub struct JobBody {
     /// The kind of job to start: `verify` or `backup`.
-    pub(crate) kind: JobKind,
+    pub kind: JobKind,
     /// The organization whose audit chain to verify. Default: the cluster's chain.
-    pub(crate) org_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub org_id: Option<String>,
 }

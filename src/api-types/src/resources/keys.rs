@@ -1,42 +1,44 @@
 //! API types for encryption keys and rewraps.
 
-use peat_gateway_control::keys::{KeysStatus, REWRAP_ROWS_PER_SECOND_DEFAULT};
 use peat_gateway_state::record::KeyRewrap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+/// The maximum number of secrets that a rewrap examines per second, unless the request specifies one.
+pub const REWRAP_ROWS_PER_SECOND_DEFAULT: u32 = 100;
+
 /// The keys that encrypt secrets. A key name consists of the provider and the key's ID at that provider,
 /// and reveals no key material.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct KeysView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct KeysView {
     /// The name of the key that the cluster uses to encrypt new secrets.
-    pub(crate) sealing: String,
+    pub sealing: String,
     /// The name of the encryption key in the responding node's configuration.
-    pub(crate) configured: String,
+    pub configured: String,
     /// The keys that each member has reported.
-    pub(crate) nodes: Vec<NodeKeysView>,
+    pub nodes: Vec<NodeKeysView>,
     /// The most recent rewrap of all secrets; null if there has been none.
-    pub(crate) rewrap: Option<RewrapView>,
+    pub rewrap: Option<RewrapView>,
     /// Problems with the responding node's key providers.
-    pub(crate) problems: Vec<String>,
+    pub problems: Vec<String>,
 }
 
 /// The keys that a member can use.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct NodeKeysView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct NodeKeysView {
     /// The member's node ID.
-    pub(crate) node_id: String,
+    pub node_id: String,
     /// The member's configured name.
-    pub(crate) name: String,
+    pub name: String,
     /// The member's keys; the first is its configured encryption key. Empty until the member has
     /// reported its keys.
-    pub(crate) keys: Vec<String>,
+    pub keys: Vec<String>,
 }
 
 /// The phase of a rewrap.
-#[derive(Serialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum RewrapState {
+pub enum RewrapState {
     /// The leader is rewrapping all secrets.
     Rewrapping,
     /// The leader waits for late writes, then scans all secrets again.
@@ -46,29 +48,29 @@ pub(crate) enum RewrapState {
 }
 
 /// The progress of a rewrap, which migrates all encrypted secrets to one key.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct RewrapView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RewrapView {
     /// The name of the target key.
-    pub(crate) key: String,
+    pub key: String,
     /// The current phase of the rewrap.
-    pub(crate) state: RewrapState,
+    pub state: RewrapState,
     /// The number of encrypted secrets when the rewrap started.
-    pub(crate) total: u64,
+    pub total: u64,
     /// The number of secrets that the current pass has examined.
-    pub(crate) looked_at: u64,
+    pub looked_at: u64,
     /// The number of secrets that were rewrapped, in all passes.
-    pub(crate) rewrapped: u64,
+    pub rewrapped: u64,
     /// The number of secrets that the current pass has failed to rewrap so far. These secrets still
     /// need their old key.
-    pub(crate) failed: u64,
+    pub failed: u64,
     /// Why the first failed secret can't be rewrapped; null if none failed.
-    pub(crate) failure: Option<String>,
+    pub failure: Option<String>,
     /// The maximum number of secrets examined per second.
-    pub(crate) rows_per_second: u32,
+    pub rows_per_second: u32,
     /// Unix time in ms at which the rewrap started.
-    pub(crate) began_at: u64,
+    pub began_at: u64,
     /// Unix time in ms at which the rewrap finished; null while it runs.
-    pub(crate) finished_at: Option<u64>,
+    pub finished_at: Option<u64>,
 }
 
 impl From<KeyRewrap> for RewrapView {
@@ -93,29 +95,12 @@ impl From<KeyRewrap> for RewrapView {
     }
 }
 
-impl From<KeysStatus> for KeysView {
-    fn from(status: KeysStatus) -> Self {
-        let nodes = status.nodes.into_iter().map(|(member, keys)| NodeKeysView {
-            node_id: member.node_id.to_string(),
-            name: member.name,
-            keys,
-        });
-        Self {
-            sealing: status.sealing,
-            configured: status.configured,
-            nodes: nodes.collect(),
-            rewrap: status.rewrap.map(RewrapView::from),
-            problems: status.problems,
-        }
-    }
-}
-
 /// The rate limit of a rewrap or a key rotation.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct RewrapOrder {
+pub struct RewrapOrder {
     /// The maximum number of secrets examined per second: 1 to 10000.
-    pub(crate) rows_per_second: u32,
+    pub rows_per_second: u32,
 }
 
 impl Default for RewrapOrder {

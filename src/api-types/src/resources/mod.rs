@@ -1,38 +1,92 @@
-//! API types: the JSON of requests and responses, and conversions to and from the service's types.
+//! The requests and responses of each resource, and their conversions to and from the replicated state's types.
 //!
-//! All of the gateway's transports share these types, so nothing here depends on a transport. A type's
-//! name and doc comments become its schema in the OpenAPI document. If a use case's result is
-//! serialized directly, the type stays in [`peat_gateway_control`].
+//! A request omits the fields that aren't set, because a server rejects fields that it doesn't know, and a client
+//! may be newer than the server. For the same reason, a field that was added to a response has a default.
+//! Conversions that need the server's other crates are in the `convert` module of `peat_gateway_api`.
 
-pub(crate) mod api_tokens;
-pub(crate) mod applicant;
-pub(crate) mod approvals;
-pub(crate) mod audit;
-pub(crate) mod certificates;
-pub(crate) mod cluster;
-pub(crate) mod dead_letters;
-pub(crate) mod delivery;
-pub(crate) mod enrollment;
-pub(crate) mod formations;
-pub(crate) mod grants;
-pub(crate) mod health;
-pub(crate) mod inbox;
-pub(crate) mod jobs;
-pub(crate) mod journal;
-pub(crate) mod keys;
-pub(crate) mod members;
-pub(crate) mod organizations;
-pub(crate) mod presence;
-pub(crate) mod problem;
-pub(crate) mod providers;
-pub(crate) mod roles;
-pub(crate) mod rules;
-pub(crate) mod sessions;
-pub(crate) mod sign_in;
-pub(crate) mod simulation;
-pub(crate) mod sinks;
-pub(crate) mod token_exchange;
-pub(crate) mod tokens;
-pub(crate) mod upgrade;
-pub(crate) mod vitals;
-pub(crate) mod watch;
+mod api_tokens;
+mod applicant;
+mod approvals;
+mod audit;
+mod certificates;
+mod cluster;
+mod dead_letters;
+mod delivery;
+mod enrollment;
+mod formations;
+mod grants;
+mod health;
+mod inbox;
+mod jobs;
+mod journal;
+mod keys;
+mod members;
+mod organizations;
+mod presence;
+mod problem;
+mod providers;
+mod roles;
+mod rules;
+mod secrets;
+mod sessions;
+mod sign_in;
+mod simulation;
+mod sinks;
+#[cfg(test)]
+mod tests;
+mod token_exchange;
+mod tokens;
+mod upgrade;
+mod vitals;
+mod watch;
+
+pub use api_tokens::*;
+pub use applicant::*;
+pub use approvals::*;
+pub use audit::*;
+pub use certificates::*;
+pub use cluster::*;
+pub use dead_letters::*;
+pub use delivery::*;
+pub use enrollment::*;
+pub use formations::*;
+pub use grants::*;
+pub use health::*;
+pub use inbox::*;
+pub use jobs::*;
+pub use journal::*;
+pub use keys::*;
+pub use members::*;
+pub use organizations::*;
+pub use presence::*;
+pub use problem::*;
+pub use providers::*;
+pub use roles::*;
+pub use rules::*;
+pub use secrets::*;
+pub use sessions::*;
+pub use sign_in::*;
+pub use simulation::*;
+pub use sinks::*;
+pub use token_exchange::*;
+pub use tokens::*;
+pub use upgrade::*;
+pub use vitals::*;
+pub use watch::*;
+
+pub use peat_gateway_identity::certificate::{
+    NameFrom as CertificateNameFrom, Revocation as CertificateRevocation,
+    Settings as CertificateSettings,
+};
+pub use peat_gateway_identity::oidc::Settings as OidcSettings;
+pub use peat_gateway_identity::rules::Written;
+pub use peat_gateway_identity::saml::Settings as SamlSettings;
+pub use peat_gateway_identity::{Claims, DeviceCode, Finding};
+
+pub use crate::audit::entry::{ActorView, AuditDetailView, AuditEntryView};
+pub use crate::audit::export::ExportFormat;
+
+/// Returns whether a request can omit a field because it has its default value.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -6,41 +6,41 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// An organization: a tenant whose data is not visible to other organizations.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct OrganizationView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct OrganizationView {
     /// The organization's ID, chosen at creation and never changed.
-    pub(crate) org_id: String,
+    pub org_id: String,
     /// The organization's display name.
-    pub(crate) display_name: String,
+    pub display_name: String,
     /// The organization's resource quotas.
-    pub(crate) quotas: QuotasView,
+    pub quotas: QuotasView,
     /// Unix time in ms at which the organization was created.
-    pub(crate) created_at: u64,
+    pub created_at: u64,
     /// The organization's revision, also sent as `ETag`, for `If-Match`.
-    pub(crate) revision: u64,
+    pub revision: u64,
     /// The principal that wrote this revision; null for a revision from before cluster version 7.
-    pub(crate) changed_by: Option<String>,
+    pub changed_by: Option<String>,
     /// Unix time in ms at which this revision was written; null for a revision from before cluster
     /// version 7.
-    pub(crate) changed_at: Option<u64>,
+    pub changed_at: Option<u64>,
 }
 
 /// The quotas that limit an organization's resources.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct QuotasView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct QuotasView {
     /// The maximum number of formations.
-    pub(crate) max_formations: u32,
+    pub max_formations: u32,
     /// The maximum number of valid certificates in one formation.
-    pub(crate) max_peers_per_formation: u32,
+    pub max_peers_per_formation: u32,
     /// The maximum number of documents in one formation, including deleted ones.
-    pub(crate) max_documents_per_formation: u32,
+    pub max_documents_per_formation: u32,
     /// The maximum number of sinks.
-    pub(crate) max_cdc_sinks: u32,
+    pub max_cdc_sinks: u32,
     /// The maximum number of enrollments in one hour.
-    pub(crate) max_enrollments_per_hour: u32,
+    pub max_enrollments_per_hour: u32,
     /// The maximum size of the undelivered journal in bytes. At the limit, acknowledgments to devices
     /// are delayed.
-    pub(crate) max_journal_bytes: u64,
+    pub max_journal_bytes: u64,
 }
 
 impl From<Organization> for OrganizationView {
@@ -73,21 +73,27 @@ impl From<Organization> for OrganizationView {
 }
 
 /// Quotas to set. An omitted quota keeps its value, or gets its default in a new organization.
-#[derive(Default, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct QuotasPatch {
+pub struct QuotasPatch {
     /// The maximum number of formations; default 10.
-    pub(crate) max_formations: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_formations: Option<u32>,
     /// The maximum number of valid certificates in one formation; default 100.
-    pub(crate) max_peers_per_formation: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_peers_per_formation: Option<u32>,
     /// The maximum number of documents in one formation; default 10,000.
-    pub(crate) max_documents_per_formation: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_documents_per_formation: Option<u32>,
     /// The maximum number of sinks; default 5.
-    pub(crate) max_cdc_sinks: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_cdc_sinks: Option<u32>,
     /// The maximum number of enrollments in one hour; default 1000.
-    pub(crate) max_enrollments_per_hour: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_enrollments_per_hour: Option<u32>,
     /// The maximum size of the undelivered journal in bytes; default 4 GiB.
-    pub(crate) max_journal_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_journal_bytes: Option<u64>,
 }
 
 impl From<QuotasPatch> for QuotaChanges {
@@ -104,24 +110,27 @@ impl From<QuotasPatch> for QuotaChanges {
 }
 
 /// A new organization.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct NewOrganization {
+pub struct NewOrganization {
     /// The organization's ID: 1 to 128 letters, digits, `_` and `-`, beginning with a letter or
     /// digit.
-    pub(crate) org_id: String,
+    pub org_id: String,
     /// The organization's display name: 1 to 1024 bytes.
-    pub(crate) display_name: String,
+    pub display_name: String,
     /// The organization's resource quotas.
-    pub(crate) quotas: Option<QuotasPatch>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quotas: Option<QuotasPatch>,
 }
 
 /// Changes to an organization. Omitted fields keep their values.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct OrganizationPatch {
+pub struct OrganizationPatch {
     /// The organization's display name: 1 to 1024 bytes.
-    pub(crate) display_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub display_name: Option<String>,
     /// The organization's resource quotas.
-    pub(crate) quotas: Option<QuotasPatch>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quotas: Option<QuotasPatch>,
 }

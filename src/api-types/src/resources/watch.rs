@@ -1,23 +1,23 @@
 //! API type for the first message of a watch.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The first message of a watch.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct WatchHello {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct WatchHello {
     /// The cluster's ID; null until the node belongs to one.
-    pub(crate) cluster: Option<String>,
+    pub cluster: Option<String>,
     /// The name of the responding node.
-    pub(crate) node: String,
+    pub node: String,
     /// The build that the node runs.
-    pub(crate) build: String,
+    pub build: String,
     /// The hash of the UI that the node serves.
-    pub(crate) ui: String,
+    pub ui: String,
     /// The cluster's version.
-    pub(crate) version: u16,
+    pub version: u16,
     /// The log index that the node has applied. The stream reports every later change.
-    pub(crate) index: u64,
+    pub index: u64,
     /// The node's clock: Unix time in ms.
-    pub(crate) now_ms: u64,
+    pub now_ms: u64,
 }

@@ -1,0 +1,27 @@
+//! Conversions for API tokens.
+
+use peat_gateway_api_types::ApiTokenView;
+use peat_gateway_control::access::api_tokens::MadeApiToken;
+use peat_gateway_state::record::ApiToken;
+
+use super::grants::grant_view;
+
+/// Describes a token, without its secret.
+pub(crate) fn api_token_view(token: ApiToken) -> ApiTokenView {
+    ApiTokenView {
+        api_token_id: token.id.to_string(),
+        name: token.name,
+        grant: grant_view(token.grant),
+        networks: token.networks,
+        expires_at: token.secret.until,
+        last_used_at: token.last_used_at,
+        previous_valid_until: token.previous.map(|previous| previous.until),
+        stamp: token.stamp.into(),
+        secret: None,
+    }
+}
+
+/// Describes a token that was just created or rotated. The response to a retry has no secret.
+pub(crate) fn api_token_with_secret((token, secret): MadeApiToken) -> ApiTokenView {
+    ApiTokenView { secret: secret.map(|secret| secret.text().to_string()), ..api_token_view(token) }
+}

@@ -1,0 +1,23 @@
+//! Conversions for the two-person rule.
+
+use peat_gateway_api_types::ApprovalAct;
+use peat_gateway_control::Error;
+use peat_gateway_state::ids::{AppId, MeshNodeId};
+use peat_gateway_state::record::GuardedAct;
+
+use super::grants::invalid_id;
+
+/// Validates the IDs in an action that requires approval.
+pub(crate) fn guarded_action(action: &ApprovalAct) -> Result<GuardedAct, Error> {
+    let app = |id: &str| AppId::parse(id).map_err(invalid_id("invalid_app_id", "/act/app_id"));
+    Ok(match action {
+        ApprovalAct::DeleteOrganization => GuardedAct::DeleteOrganization,
+        ApprovalAct::ExportCredentials { app_id } => GuardedAct::ExportCredentials(app(app_id)?),
+        ApprovalAct::EjectNode { app_id, node_id } => GuardedAct::EjectNode {
+            app_id: app(app_id)?,
+            node_id: MeshNodeId::parse(node_id)
+                .map_err(invalid_id("invalid_node_id", "/act/node_id"))?,
+        },
+        ApprovalAct::LiftRule => GuardedAct::LiftRule,
+    })
+}

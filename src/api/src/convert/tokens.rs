@@ -1,0 +1,26 @@
+//! Conversions for enrollment tokens.
+
+use peat_gateway_api_types::{TokenBody, TokenView};
+use peat_gateway_control::Error;
+use peat_gateway_control::enrollment::tokens::{MadeToken, NewToken};
+
+use super::certificates::mesh_permissions;
+
+/// Describes a token that was just created. The response to a retry has no secret.
+pub(crate) fn token_with_secret(MadeToken { token, secret }: MadeToken) -> TokenView {
+    TokenView { token: secret.map(|secret| secret.as_str().to_owned()), ..TokenView::from(token) }
+}
+
+/// Validates a new enrollment token.
+pub(crate) fn new_token(body: TokenBody) -> Result<NewToken, Error> {
+    Ok(NewToken {
+        app_id: body.app_id,
+        label: body.label,
+        max_uses: body.max_uses,
+        // 0 means never, as in certificates, from which a caller may have copied the value.
+        expires_at: body.expires_at.filter(|time| *time != 0),
+        tier: body.tier.into(),
+        permissions: mesh_permissions(body.permissions)?,
+        certificate_validity_ms: body.certificate_validity_ms,
+    })
+}
