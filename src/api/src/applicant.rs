@@ -1,6 +1,7 @@
 //! Builds an applicant from an enrollment request's body, bearer token and TLS client certificate.
 
 use axum::http::HeaderMap;
+use peat_gateway_api_types::EnrollBody;
 use peat_gateway_control::Error;
 use peat_gateway_control::enrollment::proof::Proof;
 use peat_gateway_control::enrollment::tokens::is_token;
@@ -11,8 +12,8 @@ use zeroize::Zeroizing;
 use super::bearer::bearer;
 use super::client_certificate::ClientChain;
 use super::request::{Body, WriteRequest};
-use crate::shapes::applicant::{EnrollBody, signature};
-use crate::shapes::certificates::public_key;
+use crate::convert::applicant::{evidence, signature};
+use crate::convert::certificates::public_key;
 
 pub(super) fn applicant(
     (org, app): (&str, &str),
@@ -29,7 +30,7 @@ pub(super) fn applicant(
         .map(|token| Evidence::Token(token.to_owned()))
         .or_else(|| handshake.map(|chain| Evidence::Handshake(chain.0.to_vec())));
     let applicant = Applicant {
-        vouching: Vouching { shown: body.evidence()?, incidental, idp_id: body.idp_id },
+        vouching: Vouching { shown: evidence(&body)?, incidental, idp_id: body.idp_id },
         org: org.to_owned(),
         app: app.to_owned(),
         key: public_key(&body.public_key)?,

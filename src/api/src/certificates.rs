@@ -2,6 +2,9 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::{ExpiringQuery, PageQuery};
+use peat_gateway_api_types::{
+    CertificateBody, CertificateView, RegistrationBody, RevocationBody, RevocationView, RevokedView,
+};
 use peat_gateway_control::enrollment::certificates::{NewCertificate, Revoking};
 use peat_gateway_control::{Error, Kind};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -12,10 +15,7 @@ use super::Api;
 use super::paging::{Paging, cursor_after};
 use super::request::{Body, Ids, OptionalBody, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::certificates::{
-    CertificateBody, CertificateView, RegistrationBody, RevocationBody, RevocationView,
-    RevokedView, Rights, encoded, public_key,
-};
+use crate::convert::certificates::{certificate_bytes, mesh_permissions, public_key};
 
 /// The characters that are percent-encoded in a path segment: all but the unreserved ones. (RFC 3986 §2.3)
 const ENCODED_IN_SEGMENTS: &AsciiSet =
@@ -91,7 +91,7 @@ async fn issue_certificate(
         key,
         node_id: body.node_id,
         tier: body.tier.into(),
-        permissions: Rights::on_wire(body.permissions)?,
+        permissions: mesh_permissions(body.permissions)?,
         validity_ms: body.certificate_validity_ms.or_else(|| body.derive_key.then_some(0)),
     };
     let reply = api.service.issue_certificate(&call, &org, &app, new).await?;
@@ -112,7 +112,7 @@ async fn register_certificate(
     request: WriteRequest<Body<RegistrationBody>>,
 ) -> HandlerResult<CertificateView> {
     let WriteRequest { call, body: Body(body), .. } = request;
-    let signed = encoded(&body.certificate)?;
+    let signed = certificate_bytes(&body.certificate)?;
     let reply = api.service.register_certificate(&call, &org, &app, signed).await?;
     Ok(created(&org, &app, ApiResponse::of(reply, Into::into)))
 }

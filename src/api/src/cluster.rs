@@ -1,6 +1,7 @@
 //! Routes for cluster status and settings.
 
 use axum::extract::State;
+use peat_gateway_api_types::{ClusterView, SettingsPatch, SettingsView};
 use peat_gateway_state::command::UpdateSettings;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -8,7 +9,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::request::{Body, Empty, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::cluster::{ClusterView, SettingsPatch, SettingsView};
+use crate::convert::cluster::cluster_view;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -26,7 +27,7 @@ async fn get_cluster(
     let reply = api.service.cluster_status(&request.call).await?;
     let index = reply.value.membership.index;
     let restored = api.service.restored(&request.call).await?;
-    Ok(ApiResponse::of(reply, |status| ClusterView::of(status, restored)).tagged(index))
+    Ok(ApiResponse::of(reply, |status| cluster_view(status, restored)).tagged(index))
 }
 
 /// Allows a restored cluster to deliver events and observe meshes. A restored cluster waits for this

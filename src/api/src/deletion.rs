@@ -1,7 +1,8 @@
 //! Deletions that can be previewed with `dry_run=true`.
 
+use peat_gateway_api_types::DeletionPreview;
 use peat_gateway_api_types::query::DryRunQuery;
-use peat_gateway_control::removal::{Part, Removal};
+use peat_gateway_control::removal::Part;
 
 use super::Api;
 use super::request::{Empty, WriteRequestWithQuery};
@@ -16,7 +17,7 @@ pub(super) async fn delete(
     org: &str,
     part: Part,
     deletion: Deletion,
-) -> HandlerResult<Removal> {
+) -> HandlerResult<DeletionPreview> {
     let WriteRequestWithQuery(request, DryRunQuery { dry_run }) = deletion;
     let (service, call, revision) = (&api.service, &request.call, request.expected_revision);
     if dry_run == Some(true) {

@@ -1,9 +1,10 @@
 //! The devices that an action would disconnect.
 
 use axum::extract::State;
+use peat_gateway_api_types::AffectedDevice;
 use peat_gateway_api_types::query::AffectedDevicesQuery;
 use peat_gateway_control::Error;
-use peat_gateway_control::disconnections::{Action, AffectedDevice};
+use peat_gateway_control::disconnections::Action;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -11,8 +12,7 @@ use super::Api;
 use super::query::invalid_parameter;
 use super::request::{Ids, ReadRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::certificates::public_key;
-use crate::shapes::formations::Access;
+use crate::convert::certificates::public_key;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list_affected_devices))

@@ -6,10 +6,10 @@ use peat_gateway_api_types::query::{
     DocumentChangesQuery, DocumentFilterQuery, DocumentForm, DocumentOrder, DocumentOrderQuery,
     DocumentQuery, PageQuery,
 };
+use peat_gateway_api_types::{DocumentChange, DocumentCounts, DocumentView, SummaryView};
 use peat_gateway_control::Error;
-use peat_gateway_control::documents::history::DocumentChange;
-use peat_gateway_control::documents::listing::{DocumentCounts, Position, Selection, SummaryView};
-use peat_gateway_control::documents::{DocumentView, Form, ReadOptions};
+use peat_gateway_control::documents::listing::{Position, Selection};
+use peat_gateway_control::documents::{Form, ReadOptions};
 use peat_gateway_state::ids::DocumentKey;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;

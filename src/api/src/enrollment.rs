@@ -4,6 +4,10 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use peat_gateway_api_types::query::PageQuery;
+use peat_gateway_api_types::{
+    ApprovalBody, CertificateView, Decision, DenialBody, EnrollBody, EnrolledView,
+    EnrollmentRequestView, RenewBody,
+};
 use peat_gateway_control::enrollment::Admission;
 use peat_gateway_control::enrollment::certificates::Renewal;
 use peat_gateway_control::enrollment::proof::Proof;
@@ -20,11 +24,9 @@ use super::problem::Failure;
 use super::request::{Body, Ids, OptionalBody, ReadRequest, WriteRequest};
 use super::request_context::RequestContext;
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::applicant::{EnrollBody, signature};
-use crate::shapes::certificates::{CertificateView, encoded};
-use crate::shapes::enrollment::{
-    ApprovalBody, Decision, DenialBody, EnrolledView, EnrollmentRequestView, RenewBody,
-};
+use crate::convert::applicant::signature;
+use crate::convert::certificates::certificate_bytes;
+use crate::convert::enrollment::{approval, enrolled_view};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -69,9 +71,7 @@ async fn enroll(
     let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
     let pending = match value {
         Admission::Enrolled(enrolled) => {
-            return Ok(
-                ApiResponse::of(Reply { value: *enrolled, index }, EnrolledView::enrolled).secret()
-            );
+            return Ok(ApiResponse::of(Reply { value: *enrolled, index }, enrolled_view).secret());
         }
         Admission::Waiting(pending) => {
             check_not_denied(&pending)?;
@@ -90,7 +90,7 @@ fn renewal(org: &str, app: &str, request: WriteRequest<Body<RenewBody>>) -> Resu
     Ok(Renewal {
         org: org.to_owned(),
         app: app.to_owned(),
-        certificate: encoded(&body.certificate)?,
+        certificate: certificate_bytes(&body.certificate)?,
         proof: Proof { timestamp_ms: body.timestamp_ms, signature: signature(&body.signature)? },
         source: call.source,
         request_id: call.request_id,
@@ -159,7 +159,7 @@ async fn approve_enrollment(
     request: WriteRequest<Body<ApprovalBody>>,
 ) -> HandlerResult<CertificateView> {
     let WriteRequest { call, body: Body(body), .. } = request;
-    let reply = api.service.approve_enrollment(&call, &org, &app, &key, body.parse()?).await?;
+    let reply = api.service.approve_enrollment(&call, &org, &app, &key, approval(body)?).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }
 

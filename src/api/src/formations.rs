@@ -2,10 +2,11 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
-use peat_gateway_control::formations::{
-    EnrollmentChanges, FormationChanges, NewFormation, SharedKey,
+use peat_gateway_api_types::{
+    CredentialsView, DeletionPreview, FormationBody, FormationPatch, FormationView,
 };
-use peat_gateway_control::removal::{Part, Removal};
+use peat_gateway_control::formations::{FormationChanges, NewFormation, SharedKey};
+use peat_gateway_control::removal::Part;
 use peat_gateway_control::{Error, Reply};
 use peat_gateway_state::record::{EnrollmentPolicy, Formation, FormationStatus};
 use utoipa_axum::router::OpenApiRouter;
@@ -16,7 +17,7 @@ use super::deletion::{Deletion, delete};
 use super::paging::{Paging, cursor_after};
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::formations::{CredentialsView, FormationBody, FormationPatch, FormationView};
+use crate::convert::formations::{credentials_view, enrollment_changes, formation_view};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -30,7 +31,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
     let revision = reply.value.revision;
     let addresses = api.service.mesh_addresses();
-    ApiResponse::of(reply, |formation| FormationView::of(formation, addresses)).tagged(revision)
+    ApiResponse::of(reply, |formation| formation_view(formation, addresses)).tagged(revision)
 }
 
 /// Lists an organization's formations by ID.
@@ -54,7 +55,7 @@ async fn list_formations(
         format!("/orgs/{org}/formations?limit={limit}&cursor={cursor}")
     });
     let addresses = api.service.mesh_addresses();
-    let to_view = |formation| FormationView::of(formation, addresses);
+    let to_view = |formation| formation_view(formation, addresses);
     Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(to_view).collect())
         .with_next_page(next))
 }
@@ -78,7 +79,7 @@ async fn create_formation(
         app_id: body.app_id,
         enrollment_policy: body.enrollment_policy.into(),
         static_peers: body.static_peers,
-        enrollment: body.enrollment.map(|body| EnrollmentChanges::from(body).over_default()),
+        enrollment: body.enrollment.map(|body| enrollment_changes(body).over_default()),
     };
     let (service, call) = (&api.service, &request.call);
     let created = match (body.genesis, body.shared_key, body.device_app_id) {
@@ -128,7 +129,7 @@ async fn update_formation(
         enrollment_policy: body.enrollment_policy.map(EnrollmentPolicy::from),
         status: None,
         static_peers: body.static_peers,
-        enrollment: body.enrollment.map(EnrollmentChanges::from),
+        enrollment: body.enrollment.map(enrollment_changes),
         disconnect_devices: body.disconnect_devices,
     };
     let service = &api.service;
@@ -144,13 +145,13 @@ async fn update_formation(
     path = "/orgs/{org_id}/formations/{app_id}",
     tag = "formations",
     params(DryRunQuery),
-    responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
+    responses((status = 204), (status = 200, body = DeletionPreview, description = "With dry_run: what would be removed"))
 )]
 async fn delete_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     deletion: Deletion,
-) -> HandlerResult<Removal> {
+) -> HandlerResult<DeletionPreview> {
     delete(&api, &org, Part::Formation(app), deletion).await
 }
 
@@ -209,5 +210,5 @@ async fn get_mesh_credentials(
     request: ReadRequest<()>,
 ) -> HandlerResult<CredentialsView> {
     let reply = api.service.mesh_credentials(&request.call, &org, &app).await?;
-    Ok(ApiResponse::of(reply, CredentialsView::from).secret())
+    Ok(ApiResponse::of(reply, credentials_view).secret())
 }

@@ -4,6 +4,7 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use peat_gateway_api_types::{HealthStatus, HealthView};
 use peat_gateway_control::access::{Operation, Resource};
 use peat_gateway_control::{Error, Kind};
 use utoipa_axum::router::OpenApiRouter;
@@ -12,7 +13,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::problem::Failure;
 use super::request_context::RequestContext;
-use crate::shapes::health::{HealthStatus, HealthView};
+use crate::convert::health::health_view;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -28,7 +29,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 #[utoipa::path(get, path = "/livez", tag = "health", responses((status = 200, body = HealthView)))]
 async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     match api.service.alive() {
-        Ok(()) => Ok(Json(HealthView::of(Ok(()), Vec::new()))),
+        Ok(()) => Ok(Json(health_view(Ok(()), Vec::new()))),
         Err(reason) => Err(Failure(Error::new(Kind::Unavailable, "stuck", reason))),
     }
 }
@@ -38,7 +39,7 @@ async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
 async fn readyz(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     match api.ready() {
         Ok(()) => {
-            let mut health = HealthView::of(Ok(()), api.service.node_health().alarms);
+            let mut health = health_view(Ok(()), api.service.node_health().alarms);
             // A key problem leaves the node ready: reads, and writes that need no key, still work.
             health.problems = api.service.key_problems();
             Ok(Json(health))
@@ -60,7 +61,7 @@ impl Api {
 /// Returns the node's health. The status is always 200, as scripts for earlier gateways expect.
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
 async fn health(State(api): State<Api>) -> Json<HealthView> {
-    let mut health = HealthView::of(api.ready(), api.service.node_health().alarms);
+    let mut health = health_view(api.ready(), api.service.node_health().alarms);
     health.completeness = api.service.worst_completeness();
     health.problems = api.notices.all();
     health.problems.extend(api.service.key_problems());

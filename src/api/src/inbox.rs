@@ -4,7 +4,11 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::query::{EnrollmentStateQuery, PageQuery, ScopeQuery};
-use peat_gateway_control::enrollment::inbox::{InboxCounts, PlacedRequest};
+use peat_gateway_api_types::{
+    ApprovalOrDenial, DecisionResult, DecisionsBody, DeviceDecision, EnrollmentRequestView,
+    InboxCounts, InboxEntry,
+};
+use peat_gateway_control::enrollment::inbox::PlacedRequest;
 use peat_gateway_control::reach::{Bookmark, Reach};
 use peat_gateway_control::{Call, Error, Operation, Reply};
 use sha2::{Digest, Sha256};
@@ -16,10 +20,7 @@ use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use super::scope::{paged, reach};
 use super::{Api, problem};
-use crate::shapes::enrollment::EnrollmentRequestView;
-use crate::shapes::inbox::{
-    ApprovalOrDenial, DecisionResult, DecisionsBody, DeviceDecision, InboxEntry,
-};
+use crate::convert::enrollment::approval;
 
 /// Maximum number of decisions in one request. Larger requests are rejected.
 const DECISIONS_MAX: usize = 100;
@@ -129,7 +130,7 @@ async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionRes
     let deciding = async {
         Ok::<_, Error>(match decision {
             ApprovalOrDenial::Approve(body) => {
-                service.approve_enrollment(&call, org, app, key, body.parse()?).await?.index
+                service.approve_enrollment(&call, org, app, key, approval(body)?).await?.index
             }
             ApprovalOrDenial::Deny(body) => {
                 service.deny_enrollment(&call, org, app, key, body.reason).await?.index

@@ -2,14 +2,13 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::JobsQuery;
-use peat_gateway_control::jobs::JobView;
+use peat_gateway_api_types::{JobBody, JobView};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::jobs::JobBody;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()

@@ -8,6 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::sse::{Event as Message, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
+use peat_gateway_api_types::EventView;
 use peat_gateway_api_types::query::{JournalQuery, JournalStreamQuery};
 use peat_gateway_control::journal::{Event, Followed, Follower};
 use serde_json::json;
@@ -22,7 +23,7 @@ use super::paging::page_limit;
 use super::problem::Failure;
 use super::request::{Ids, ReadRequest, last_event_id};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::journal::EventView;
+use crate::convert::journal::event_view;
 
 /// Interval between keep-alive comments on an idle stream, so that proxies keep it open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -52,7 +53,7 @@ async fn get_journal(
     let next = last
         .filter(|last| *last < head)
         .map(|last| format!("/orgs/{org}/journal?after={last}&limit={limit}"));
-    Ok(ApiResponse::of(reply, |tail| tail.events.into_iter().map(EventView::from).collect())
+    Ok(ApiResponse::of(reply, |tail| tail.events.into_iter().map(event_view).collect())
         .with_next_page(next))
 }
 
@@ -116,7 +117,7 @@ impl JournalStream {
 
 fn message(event: Event) -> Result<Message, Infallible> {
     let sequence = event.sequence.to_string();
-    let view = EventView::from(event);
+    let view = event_view(event);
     let data = serde_json::to_string(&view).expect("an event has only string keys");
     Ok(Message::default().event("event").id(sequence).data(data))
 }

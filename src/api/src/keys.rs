@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use axum::extract::State;
+use peat_gateway_api_types::{KeysView, RewrapOrder, RewrapView};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::Api;
 use super::request::{OptionalBody, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::keys::{KeysView, RewrapOrder, RewrapView};
+use crate::convert::keys::keys_view;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -27,7 +28,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     responses((status = 200, body = KeysView))
 )]
 async fn get_keys(State(api): State<Api>, request: ReadRequest<()>) -> HandlerResult<KeysView> {
-    Ok(ApiResponse::of(api.service.keys(&request.call).await?, KeysView::from))
+    Ok(ApiResponse::of(api.service.keys(&request.call).await?, keys_view))
 }
 
 /// Counts encrypted secrets by the name of their encryption key. Reads every encrypted secret.

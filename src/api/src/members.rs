@@ -2,6 +2,9 @@
 //! `GET /cluster`.
 
 use axum::extract::State;
+use peat_gateway_api_types::{
+    JoinRequest, MembershipChangedView, NewMember, Promotion, Removal, Transfer,
+};
 use peat_gateway_cluster::MembershipOrder;
 use peat_gateway_control::members::node_id;
 use utoipa_axum::router::OpenApiRouter;
@@ -10,9 +13,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::request::{Body, Empty, Ids, OptionalBody, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::members::{
-    JoinRequest, MembershipChangedView, NewMember, Promotion, Removal, Transfer,
-};
+use crate::convert::members::membership_changed_view;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -41,7 +42,7 @@ async fn add_member(
     let reply = api.service.change_members(&request.call, add, request.expected_revision).await?;
     let membership = reply.value.membership;
     let location = format!("/cluster/members/{}", reply.value.node);
-    Ok(ApiResponse::of(reply, MembershipChangedView::from).created(&location).tagged(membership))
+    Ok(ApiResponse::of(reply, membership_changed_view).created(&location).tagged(membership))
 }
 
 /// Promotes a learner that has caught up to a voter, optionally replacing another member.
@@ -64,7 +65,7 @@ async fn promote_member(
     let reply =
         api.service.change_members(&request.call, promote, request.expected_revision).await?;
     let membership = reply.value.membership;
-    Ok(ApiResponse::of(reply, MembershipChangedView::from).tagged(membership))
+    Ok(ApiResponse::of(reply, membership_changed_view).tagged(membership))
 }
 
 /// Removes a member permanently. Its process exits, and its ID can never rejoin.
@@ -88,7 +89,7 @@ async fn remove_member(
     let reply =
         api.service.change_members(&request.call, remove, request.expected_revision).await?;
     let membership = reply.value.membership;
-    Ok(ApiResponse::of(reply, MembershipChangedView::from).tagged(membership))
+    Ok(ApiResponse::of(reply, membership_changed_view).tagged(membership))
 }
 
 /// Transfers leadership to another voter, and waits until that voter is the leader.
@@ -107,7 +108,7 @@ async fn transfer_leadership(
     let transfer = MembershipOrder::Transfer { to };
     let reply =
         api.service.change_members(&request.call, transfer, request.expected_revision).await?;
-    Ok(ApiResponse::of(reply, MembershipChangedView::from))
+    Ok(ApiResponse::of(reply, membership_changed_view))
 }
 
 /// Bootstraps the cluster described by this node's configuration. For a node with `PEAT_BOOTSTRAP=wait`.

@@ -1,7 +1,7 @@
 //! The OpenAPI 3.1 document: each route's own description, plus the parameters and errors that
 //! all routes share.
 
-use peat_gateway_control::watch::ChangedPath;
+use peat_gateway_api_types::{ChangedPath, Problem, WatchHello};
 use peat_gateway_identity::{certificate, oidc, saml};
 use peat_gateway_state::record::Role;
 use serde_json::{Map, Value, json};
@@ -11,8 +11,6 @@ use utoipa::openapi::OpenApi as Document;
 use super::audit::action_names;
 use super::auth::is_public;
 use super::problem;
-use crate::shapes::problem::Problem;
-use crate::shapes::watch::WatchHello;
 
 /// The parts of the document other than the routes.
 #[derive(OpenApi)]

@@ -2,7 +2,10 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
-use peat_gateway_control::removal::{Part, Removal};
+use peat_gateway_api_types::{
+    DeletionPreview, NewOrganization, OrganizationPatch, OrganizationView,
+};
+use peat_gateway_control::removal::Part;
 use peat_gateway_state::record::Organization;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -12,7 +15,6 @@ use super::deletion::{Deletion, delete};
 use super::paging::{Paging, cursor_after};
 use super::request::{Body, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::organizations::{NewOrganization, OrganizationPatch, OrganizationView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list_organizations, create_organization)).routes(routes!(
@@ -112,12 +114,12 @@ async fn update_organization(
     path = "/orgs/{org_id}",
     tag = "organizations",
     params(DryRunQuery),
-    responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
+    responses((status = 204), (status = 200, body = DeletionPreview, description = "With dry_run: what would be removed"))
 )]
 async fn delete_organization(
     State(api): State<Api>,
     Ids(org): Ids<String>,
     deletion: Deletion,
-) -> HandlerResult<Removal> {
+) -> HandlerResult<DeletionPreview> {
     delete(&api, &org, Part::Whole, deletion).await
 }

@@ -3,11 +3,8 @@
 use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{FlowQuery, PageQuery, ScopeQuery, SearchQuery};
-use peat_gateway_control::completeness::FormationCompleteness;
-use peat_gateway_control::flow::FlowSeries;
+use peat_gateway_api_types::{FlowSeries, FormationCompleteness, SearchHit, Usage};
 use peat_gateway_control::reach::Reach;
-use peat_gateway_control::search::SearchHit;
-use peat_gateway_control::usage::Usage;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 

@@ -3,6 +3,7 @@
 use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{DevicesQuery, PageQuery, PeersQuery, ScopeQuery};
+use peat_gateway_api_types::{DeviceView, PeerView};
 use peat_gateway_control::presence::{Device, DeviceFilter};
 use peat_gateway_control::reach::Bookmark;
 use peat_gateway_state::record::PEERS_PER_FORMATION_MAX;
@@ -14,7 +15,7 @@ use super::paging::{Paging, decode_cursor, page_limit};
 use super::request::{Ids, ReadRequest};
 use super::response::HandlerResult;
 use super::scope::{paged, reach};
-use crate::shapes::presence::{DeviceView, PeerView};
+use crate::convert::presence::{device_view, peer_view};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list_peers)).routes(routes!(list_all_certificates))
@@ -40,7 +41,7 @@ async fn list_peers(
         limit => page_limit(limit)?,
     };
     let reply = api.service.peers(&request.call, (&org, &app), cursor, limit).await?;
-    let to_view = |entry| PeerView::of(&app, entry);
+    let to_view = |entry| peer_view(&app, entry);
     Ok(paged(&uri, reply, |entry| entry.peer.peer_id.clone(), to_view))
 }
 
@@ -74,5 +75,5 @@ async fn list_all_certificates(
     let key = |Device { certificate: last, .. }: &Device| {
         Bookmark::write(&last.org_id, &last.app_id, &last.node_id)
     };
-    Ok(paged(&uri, reply, key, DeviceView::from))
+    Ok(paged(&uri, reply, key, device_view))
 }

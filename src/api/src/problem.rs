@@ -9,10 +9,9 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use peat_gateway_api_types::{FieldProblem, Problem};
 use peat_gateway_cluster::causes::chain;
 use peat_gateway_control::{Error, Kind};
-
-use crate::shapes::problem::{FieldProblem, Problem};
 
 /// The content type of problem documents.
 pub(super) const CONTENT_TYPE: &str = "application/problem+json";
@@ -72,7 +71,7 @@ pub(super) fn describe(response: Response, request_id: &str) -> Response {
     let pointer = error.pointer.clone();
     let problem = Problem {
         r#type: format!("urn:peat-gateway:problem:{}", error.code),
-        title: status.canonical_reason().unwrap_or("Error"),
+        title: status.canonical_reason().unwrap_or("Error").to_owned(),
         status: status.as_u16(),
         detail: error.detail.clone(),
         code: error.code.to_string(),

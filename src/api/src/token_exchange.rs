@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use peat_gateway_api_types::{DeviceEnrollmentForm, ExchangeForm, ExchangedView, OauthError};
 use peat_gateway_control::enrollment::Admission;
 use peat_gateway_control::{Error, Kind, Reply};
 use peat_gateway_identity::DeviceCode;
@@ -21,8 +22,8 @@ use super::problem::{Failed, Failure};
 use super::request::{Body, FromBody, Ids, WriteRequest, is_json};
 use super::request_context::RequestContext;
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::token_exchange::{
-    DEVICE_GRANT, DeviceEnrollmentForm, ExchangeForm, ExchangedView, OauthError, given, invalid,
+use crate::convert::token_exchange::{
+    DEVICE_GRANT, applicant, exchanged_view, non_empty, oauth_error,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -40,12 +41,13 @@ impl<T: DeserializeOwned> FromBody for Form<T> {
         }
         let pairs = form_urlencoded::parse(bytes).filter(|(_, value)| !value.is_empty());
         let read = T::deserialize(MapDeserializer::<_, FormError>::new(pairs));
-        read.map(Self)
-            .map_err(|why| invalid("invalid_request", format!("failed to parse the form: {why}")))
+        read.map(Self).map_err(|why| {
+            oauth_error("invalid_request", format!("failed to parse the form: {why}"))
+        })
     }
 }
 
-fn oauth_error(error: &str, code: &str, detail: &str) -> Response {
+fn oauth_response(error: &str, code: &str, detail: &str) -> Response {
     let allowed = |character: char| match character {
         '"' | '\\' => '\'',
         ' '..='~' => character,
@@ -79,7 +81,7 @@ fn error_response(error: Error, is_device_grant: bool) -> Response {
         // RFC 8693 §2.2.2 uses this one code for tokens that are invalid or unacceptable by policy.
         _ => "invalid_request",
     };
-    let mut response = oauth_error(word, &error.code, &error.detail);
+    let mut response = oauth_response(word, &error.code, &error.detail);
     response.extensions_mut().insert(Failed(Arc::new(error)));
     response
 }
@@ -105,13 +107,12 @@ async fn exchange_token(
     let is_device_grant = form.as_ref().is_ok_and(|form| form.grant_type == DEVICE_GRANT);
     let exchange = async {
         let (applicant, proof) = form
-            .and_then(|form| form.applicant(&org, &app, (&context.source, &context.request_id)))
+            .and_then(|form| applicant(form, &org, &app, (&context.source, &context.request_id)))
             .inspect_err(|_| api.service.device_refused(&context.source, &org))?;
         let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
         let word = match value {
             Admission::Enrolled(enrolled) => {
-                let response =
-                    ApiResponse::of(Reply { value: *enrolled, index }, ExchangedView::from);
+                let response = ApiResponse::of(Reply { value: *enrolled, index }, exchanged_view);
                 return Ok(response.secret().into_response());
             }
             Admission::Waiting(pending) => {
@@ -120,7 +121,7 @@ async fn exchange_token(
             Admission::Unapproved { slow_down: false } => "authorization_pending",
             Admission::Unapproved { slow_down: true } => "slow_down",
         };
-        Ok(oauth_error(word, word, "the device has not been approved yet; retry later"))
+        Ok(oauth_response(word, word, "the device has not been approved yet; retry later"))
     };
     exchange.await.unwrap_or_else(|error| error_response(error, is_device_grant))
 }
@@ -139,7 +140,7 @@ async fn begin_device_enrollment(
     Ids((org, app)): Ids<(String, String)>,
     request: WriteRequest<Form<DeviceEnrollmentForm>>,
 ) -> HandlerResult<DeviceCode> {
-    let idp_id = given(&request.body.0.idp_id);
+    let idp_id = non_empty(&request.body.0.idp_id);
     let reply = api
         .service
         .device_code_for_enrollment(&request.call.source, (&org, &app), idp_id.as_deref())

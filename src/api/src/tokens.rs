@@ -2,6 +2,7 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::PageQuery;
+use peat_gateway_api_types::{TokenBody, TokenView};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -9,7 +10,7 @@ use super::Api;
 use super::paging::{Paging, cursor_after};
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::tokens::{TokenBody, TokenView};
+use crate::convert::tokens::{new_token, token_with_secret};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -33,10 +34,10 @@ async fn create_token(
     request: WriteRequest<Body<TokenBody>>,
 ) -> HandlerResult<TokenView> {
     let WriteRequest { call, body: Body(body), .. } = request;
-    let new = body.parse()?;
+    let new = new_token(body)?;
     let reply = api.service.create_token(&call, &org, new).await?;
     let location = format!("/orgs/{org}/tokens/{}", reply.value.token.token_id);
-    let response = ApiResponse::of(reply, TokenView::from);
+    let response = ApiResponse::of(reply, token_with_secret);
     Ok(response.created(&location).secret())
 }
 

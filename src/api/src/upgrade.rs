@@ -1,6 +1,7 @@
 //! The route for finishing an upgrade.
 
 use axum::extract::State;
+use peat_gateway_api_types::{RaisedView, UpgradeOrder};
 use peat_gateway_control::members::node_id;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -8,7 +9,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::request::{OptionalBody, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::upgrade::{RaisedView, UpgradeOrder};
+use crate::convert::upgrade::raised_view;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(finish_upgrade))
@@ -29,5 +30,5 @@ async fn finish_upgrade(
 ) -> HandlerResult<RaisedView> {
     let OptionalBody(UpgradeOrder { without }) = request.body;
     let without = without.iter().map(|id| node_id(id)).collect::<Result<_, _>>()?;
-    Ok(ApiResponse::of(api.service.finish_upgrade(&request.call, without).await?, RaisedView::from))
+    Ok(ApiResponse::of(api.service.finish_upgrade(&request.call, without).await?, raised_view))
 }

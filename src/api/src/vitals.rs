@@ -2,8 +2,8 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
+use peat_gateway_api_types::{AskedMember, BackupStatus, MemberBackups, MemberVitals};
 use peat_gateway_cluster::MemberAnswer;
-use peat_gateway_control::backup::BackupStatus;
 use peat_gateway_control::vitals::Survey;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -11,7 +11,6 @@ use utoipa_axum::routes;
 use super::Api;
 use super::request::{Empty, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::vitals::{AskedMember, MemberBackups, MemberVitals};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list_vitals)).routes(routes!(list_backups, back_up_now))

@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
+use peat_gateway_api_types::WatchHello;
 use peat_gateway_api_types::query::{self, WatchQuery};
 use peat_gateway_control::reach::Reach;
 use peat_gateway_control::watch::{News, Topic};
@@ -22,8 +23,7 @@ use super::Api;
 use super::layers::INDEX;
 use super::problem::Failure;
 use super::request::{ReadRequest, last_event_id};
-use crate::shapes::cluster::ClusterView;
-use crate::shapes::watch::WatchHello;
+use crate::convert::cluster::cluster_view;
 
 /// Interval between keep-alive comments on an idle stream, so that proxies keep it open and clients detect a
 /// dead connection.
@@ -105,7 +105,7 @@ fn message((index, news): (u64, News)) -> Result<Event, axum::Error> {
         News::Changed(paths) => named("changed").json_data(paths),
         News::Flow(flows) => named("flow").json_data(flows),
         News::Cluster(cluster) => {
-            named("cluster").json_data(ClusterView::of(cluster.0.clone(), cluster.1.clone()))
+            named("cluster").json_data(cluster_view(cluster.0.clone(), cluster.1.clone()))
         }
         News::Reset(why) => named("reset").json_data(json!({ "why": why })),
     }

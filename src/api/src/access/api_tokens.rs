@@ -2,6 +2,7 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::{OwnerQuery, PageQuery};
+use peat_gateway_api_types::{ApiTokenBody, ApiTokenRotation, ApiTokenView};
 use peat_gateway_control::Reply;
 use peat_gateway_control::access::api_tokens::{MadeApiToken, NewApiToken};
 use utoipa_axum::router::OpenApiRouter;
@@ -9,10 +10,10 @@ use utoipa_axum::routes;
 
 use super::listing;
 use crate::Api;
+use crate::convert::api_tokens::{api_token_view, api_token_with_secret};
+use crate::convert::grants::grant;
 use crate::request::{Body, Empty, Ids, OptionalBody, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::api_tokens::{ApiTokenBody, ApiTokenRotation, ApiTokenView};
-use crate::shapes::grants;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -23,7 +24,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 fn with_secret(reply: Reply<MadeApiToken>) -> ApiResponse<ApiTokenView> {
     let revision = reply.value.0.stamp.revision;
-    let response = ApiResponse::of(reply, ApiTokenView::from);
+    let response = ApiResponse::of(reply, api_token_with_secret);
     response.tagged(revision).secret()
 }
 
@@ -42,7 +43,7 @@ async fn list_api_tokens(
     let (owner, page) = request.parameters;
     let listing = listing::parse(owner, page)?;
     let reply = api.service.api_tokens(&request.call, &listing).await?;
-    Ok(listing::page("/access/tokens", &listing, reply, |token| token.id.clone()))
+    Ok(listing::page("/access/tokens", &listing, reply, |token| token.id.clone(), api_token_view))
 }
 
 /// Creates an API token. The caller must have all permissions of the token's role.
@@ -59,7 +60,7 @@ async fn create_api_token(
 ) -> HandlerResult<ApiTokenView> {
     let WriteRequest { call, body: Body(body), .. } = request;
     let new = NewApiToken {
-        grant: grants::grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?,
+        grant: grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?,
         name: body.name,
         networks: body.networks.unwrap_or_default(),
         valid_for_ms: body.valid_for_ms,

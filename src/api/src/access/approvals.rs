@@ -1,13 +1,14 @@
 //! Routes for an organization's two-person rule and approval requests.
 
 use axum::extract::State;
+use peat_gateway_api_types::{ActApprovalBody, ApprovalView, TwoPersonRule};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
+use crate::convert::approvals::guarded_action;
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::approvals::{ActApprovalBody, ApprovalView, TwoPersonRule};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -83,7 +84,8 @@ async fn request_approval(
     request: WriteRequest<Body<ActApprovalBody>>,
 ) -> HandlerResult<ApprovalView> {
     let WriteRequest { call, body: Body(body), .. } = request;
-    let reply = api.service.request_approval(&call, &org, body.act.read()?, body.reason).await?;
+    let reply =
+        api.service.request_approval(&call, &org, guarded_action(&body.act)?, body.reason).await?;
     let location = format!("/orgs/{org}/approvals/{}", reply.value.id.id);
     Ok(ApiResponse::of(reply, Into::into).created(&location))
 }

@@ -15,11 +15,12 @@ pub(super) fn parse(owner: OwnerQuery, page: PageQuery) -> Result<Listing, Error
 }
 
 /// Builds the response for one page of the listing at `path`, with a link to the next page.
-pub(super) fn page<T, V: From<T>>(
+pub(super) fn page<T, V>(
     path: &str,
     listing: &Listing,
     reply: Reply<Page<T>>,
     id: fn(&T) -> ScopedId,
+    to_view: fn(T) -> V,
 ) -> ApiResponse<Vec<V>> {
     let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
         let owner = listing.org_id.as_ref().map(|org| format!("org_id={org}&")).unwrap_or_default();
@@ -29,6 +30,6 @@ pub(super) fn page<T, V: From<T>>(
             cursor_after(&id(last).to_string())
         )
     });
-    ApiResponse::of(reply, |page| page.items.into_iter().map(V::from).collect())
+    ApiResponse::of(reply, |page| page.items.into_iter().map(to_view).collect())
         .with_next_page(next)
 }

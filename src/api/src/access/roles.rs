@@ -3,6 +3,9 @@
 use axum::Json;
 use axum::extract::State;
 use peat_gateway_api_types::query::{OwnerQuery, PageQuery};
+use peat_gateway_api_types::{
+    AccessQuestion, AccessRoleView, AccessVerdict, BindingBody, BindingView, SubjectKind,
+};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Grantee, Role, RoleBinding};
 use utoipa_axum::router::OpenApiRouter;
@@ -10,12 +13,10 @@ use utoipa_axum::routes;
 
 use super::listing;
 use crate::Api;
+use crate::convert::grants::{grant, invalid_id};
+use crate::convert::roles::{access_check, access_verdict, binding_view, role_view};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::grants::{self, invalid};
-use crate::shapes::roles::{
-    AccessQuestion, AccessVerdict, BindingBody, BindingView, RoleView, SubjectKind,
-};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -30,10 +31,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     get,
     path = "/access/roles",
     tag = "access",
-    responses((status = 200, body = [RoleView]))
+    responses((status = 200, body = [AccessRoleView]))
 )]
-async fn list_roles(_: ReadRequest<()>) -> Json<Vec<RoleView>> {
-    Json(Role::ALL.iter().copied().map(RoleView::from).collect())
+async fn list_roles(_: ReadRequest<()>) -> Json<Vec<AccessRoleView>> {
+    Json(Role::ALL.iter().copied().map(role_view).collect())
 }
 
 /// Lists the role bindings of users and groups.
@@ -51,7 +52,7 @@ async fn list_bindings(
     let (owner, page) = request.parameters;
     let listing = listing::parse(owner, page)?;
     let reply = api.service.role_bindings(&request.call, &listing).await?;
-    Ok(listing::page("/access/bindings", &listing, reply, RoleBinding::id))
+    Ok(listing::page("/access/bindings", &listing, reply, RoleBinding::id, binding_view))
 }
 
 /// Grants a role to a user or a group. The caller must have all of the role's permissions.
@@ -67,9 +68,9 @@ async fn create_binding(
     request: WriteRequest<Body<BindingBody>>,
 ) -> HandlerResult<BindingView> {
     let WriteRequest { call, body: Body(body), .. } = request;
-    let grant = grants::grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?;
+    let grant = grant(&body.role, body.org_id.as_deref(), body.app_id.as_deref())?;
     let provider = ScopedId::parse(body.subject.provider.trim())
-        .map_err(invalid("invalid_provider", "/subject/provider"))?;
+        .map_err(invalid_id("invalid_provider", "/subject/provider"))?;
     let grantee = match body.subject.kind {
         SubjectKind::Person => Grantee::person(provider, body.subject.name.trim()),
         SubjectKind::Group => Grantee::group(provider, body.subject.name.trim()),
@@ -77,12 +78,12 @@ async fn create_binding(
     if body.dry_run == Some(true) {
         return Ok(ApiResponse::of(
             api.service.preview_grant(&call, grantee, grant).await?,
-            Into::into,
+            binding_view,
         ));
     }
     let reply = api.service.grant_role(&call, grantee, grant).await?;
     let location = format!("/access/bindings/{}", reply.value.id());
-    Ok(ApiResponse::of(reply, Into::into).created(&location))
+    Ok(ApiResponse::of(reply, binding_view).created(&location))
 }
 
 /// Revokes a role. Takes effect immediately on every node.
@@ -113,9 +114,9 @@ async fn check_access(
     request: WriteRequest<Body<AccessQuestion>>,
 ) -> HandlerResult<AccessVerdict> {
     let WriteRequest { call, body: Body(body), .. } = request;
-    let check = body.parse()?;
+    let check = access_check(body)?;
     let operation = check.operation;
     Ok(ApiResponse::of(api.service.try_out(&call, check).await?, |verdict| {
-        AccessVerdict::of(operation, verdict)
+        access_verdict(operation, verdict)
     }))
 }

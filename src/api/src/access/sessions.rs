@@ -4,6 +4,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use peat_gateway_api_types::query::{MineQuery, OwnerQuery, PageQuery};
+use peat_gateway_api_types::{OpenSessionView, SessionView, SignOutBody};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Reply;
 use utoipa_axum::router::OpenApiRouter;
@@ -12,10 +13,10 @@ use utoipa_axum::routes;
 use super::listing;
 use crate::auth::BACKGROUND;
 use crate::bearer::bearer;
+use crate::convert::sessions::session_view;
 use crate::origin::Origin;
 use crate::request::{Empty, Ids, OptionalBody, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::sessions::{OpenSessionView, SessionView, SignOutBody};
 use crate::{Api, cookie};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -38,7 +39,7 @@ async fn get_session(
     request: ReadRequest<()>,
 ) -> HandlerResult<SessionView> {
     let reply = Reply { value: request.call.caller, index: api.service.applied_index() };
-    Ok(ApiResponse::of(reply, |caller| SessionView::of(&caller, !headers.contains_key(BACKGROUND)))
+    Ok(ApiResponse::of(reply, |caller| session_view(&caller, !headers.contains_key(BACKGROUND)))
         .secret())
 }
 
@@ -62,7 +63,7 @@ async fn create_session(
     let cookie = cookie::set(&reply.value, &origin);
     let since = Consistency { stale: true, min_index: reply.index, max_staleness: None };
     let caller = api.service.identify(&api.credential(reply.value.clone(), &origin), since).await?;
-    Ok(ApiResponse::of(reply, |_| SessionView::of(&caller, false))
+    Ok(ApiResponse::of(reply, |_| session_view(&caller, false))
         .created("/session")
         .with_cookie(&cookie))
 }
@@ -103,7 +104,13 @@ async fn list_sessions(
         Some(true) => api.service.own_sessions(&request.call).await?,
         _ => api.service.sessions(&request.call, &listing).await?,
     };
-    Ok(listing::page("/access/sessions", &listing, reply, |session| session.id.clone()))
+    Ok(listing::page(
+        "/access/sessions",
+        &listing,
+        reply,
+        |session| session.id.clone(),
+        OpenSessionView::from,
+    ))
 }
 
 /// Revokes a session. Takes effect immediately on every node.

@@ -1,6 +1,7 @@
 //! Routes for forwarding an audit chain to a SIEM or to files.
 
 use axum::extract::State;
+use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody};
 use peat_gateway_control::Reply;
 use peat_gateway_control::audit::forwarding::ForwardingStatus;
 use peat_gateway_state::record::ForwardingSettings;
@@ -9,16 +10,17 @@ use utoipa_axum::routes;
 
 use super::{ChainPath, for_both_chains};
 use crate::Api;
+use crate::convert::audit::forwarding_response;
+use crate::convert::sinks::{sink_credentials, stored_sink_type};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::audit::{ForwardingAnswer, ForwardingBody};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     for_both_chains(routes!(get_audit_forwarding, set_audit_forwarding, end_audit_forwarding))
 }
 
 fn respond(reply: Reply<ForwardingStatus>) -> ApiResponse<ForwardingAnswer> {
-    ApiResponse::of(reply, ForwardingAnswer::from)
+    ApiResponse::of(reply, forwarding_response)
 }
 
 /// Returns the audit chain's forwarding destination and progress.
@@ -52,8 +54,8 @@ async fn set_audit_forwarding(
     let Body(ForwardingBody { sink_type, credentials, checkpoints_only, all_chains }) =
         request.body;
     let settings =
-        ForwardingSettings { sink_type: sink_type.stored(), checkpoints_only, all_chains };
-    let (org, credentials) = (path.org_id.as_deref(), credentials.map(Into::into));
+        ForwardingSettings { sink_type: stored_sink_type(sink_type), checkpoints_only, all_chains };
+    let (org, credentials) = (path.org_id.as_deref(), credentials.map(sink_credentials));
     let reply = api
         .service
         .set_forwarding(&request.call, org, settings, credentials, request.expected_revision)

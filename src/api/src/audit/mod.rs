@@ -5,7 +5,7 @@ mod search;
 
 use axum::extract::State;
 use peat_gateway_api_types::audit::entry::{AuditEntryView, action_word, actions};
-use peat_gateway_control::audit::admission::DeviceAdmission;
+use peat_gateway_api_types::{ChainStatusView, DeviceAdmission, ReportView};
 use serde::Deserialize;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
@@ -13,7 +13,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::request::{Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::audit::{ChainStatusView, ReportView};
+use crate::convert::audit::chain_status_view;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -87,7 +87,7 @@ async fn get_audit_status(
     request: ReadRequest<()>,
 ) -> HandlerResult<ChainStatusView> {
     let reply = api.service.audit_status(&request.call, path.org_id.as_deref()).await?;
-    Ok(ApiResponse::of(reply, ChainStatusView::from))
+    Ok(ApiResponse::of(reply, chain_status_view))
 }
 
 /// Verifies the audit chain from its first entry to its head. For a very long chain, start a job

@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
+use peat_gateway_api_types::AuditCountView;
 use peat_gateway_api_types::audit::entry::{AuditEntryView, action_word, actions};
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
@@ -21,13 +22,13 @@ use utoipa_axum::routes;
 
 use super::{ChainPath, action_names, for_both_chains};
 use crate::Api;
+use crate::convert::audit::audit_count_view;
 use crate::layers::INDEX;
 use crate::paging::{next_page_url, page_limit};
 use crate::problem::Failure;
 use crate::query::invalid_parameter;
 use crate::request::{Ids, ReadRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::audit::AuditCountView;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     for_both_chains(routes!(get_audit))
@@ -121,7 +122,7 @@ async fn count_audit(
 ) -> HandlerResult<AuditCountView> {
     let (org, search) = (path.org_id.as_deref(), parse_search(request.parameters)?);
     let reply = api.service.count_audit(&request.call, org, search, COUNTED_ENTRIES_MAX).await?;
-    Ok(ApiResponse::of(reply, AuditCountView::from))
+    Ok(ApiResponse::of(reply, audit_count_view))
 }
 
 /// Lists rejected requests from an organization's devices, newest first, aggregated by source and minute.

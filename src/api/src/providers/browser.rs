@@ -7,9 +7,10 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, Html, IntoResponse, Response};
 use peat_gateway_api_types::query::{SignInMethodsQuery, SignInQuery};
+use peat_gateway_api_types::{ProviderKind, SignInMethod, SignInMethods};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Error;
-use peat_gateway_control::providers::{self, Described, Destination, ProviderKind, TICKET_LIFE_S};
+use peat_gateway_control::providers::{self, Described, Destination, TICKET_LIFE_S};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -19,7 +20,6 @@ use crate::origin::Origin;
 use crate::problem::Failure;
 use crate::request::{self, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::sign_in::{SignInMethod, SignInMethods};
 use crate::{Api, cookie};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {

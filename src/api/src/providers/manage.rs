@@ -1,6 +1,7 @@
 //! `/orgs/{org_id}/idps` and `/access/idps`: the same routes for an organization and for the platform.
 
 use axum::extract::State;
+use peat_gateway_api_types::{ProviderBody, ProviderCheckView, ProviderView};
 use peat_gateway_control::Reply;
 use peat_gateway_control::providers::Described;
 use serde::Deserialize;
@@ -8,9 +9,9 @@ use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use crate::Api;
+use crate::convert::providers::{provider_changes, provider_view};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::providers::{ProviderBody, ProviderCheckView, ProviderView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     let of_organization = [
@@ -66,7 +67,7 @@ async fn create_provider(
     let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
     let reply = api
         .service
-        .create_provider(&call, owner.org_id.as_deref(), id, kind, body.changes()?)
+        .create_provider(&call, owner.org_id.as_deref(), id, kind, provider_changes(body)?)
         .await?;
     let base = owner.org_id.map_or_else(|| "/access".to_owned(), |org| format!("/orgs/{org}"));
     let location = format!("{base}/idps/{}", reply.value.record.name.id);
@@ -87,7 +88,7 @@ async fn list_providers(
 ) -> HandlerResult<Vec<ProviderView>> {
     let reply = api.service.providers(&request.call, owner.org_id.as_deref()).await?;
     Ok(ApiResponse::of(reply, |all| {
-        all.into_iter().map(|one| ProviderView::new(&api.service, one)).collect()
+        all.into_iter().map(|one| provider_view(&api.service, one)).collect()
     }))
 }
 
@@ -126,7 +127,9 @@ async fn update_provider(
     let (org, id) = (named.org_id.as_deref(), &named.idp_id);
     Ok(respond(
         &api,
-        api.service.update_provider(&call, org, id, body.changes()?, expected_revision).await?,
+        api.service
+            .update_provider(&call, org, id, provider_changes(body)?, expected_revision)
+            .await?,
     ))
 }
 
@@ -167,5 +170,5 @@ async fn check_provider(
 
 fn respond(api: &Api, reply: Reply<Described>) -> ApiResponse<ProviderView> {
     let revision = reply.value.record.stamp.revision;
-    ApiResponse::of(reply, |provider| ProviderView::new(&api.service, provider)).tagged(revision)
+    ApiResponse::of(reply, |provider| provider_view(&api.service, provider)).tagged(revision)
 }

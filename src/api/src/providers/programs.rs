@@ -5,6 +5,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
+use peat_gateway_api_types::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
 use peat_gateway_control::providers::{self, Begun, Destination, Opened};
 use peat_gateway_control::{Error, Kind, Reply};
 use peat_gateway_identity::{DeviceCode, Polled};
@@ -16,7 +17,6 @@ use crate::client_certificate::ClientChain;
 use crate::problem::Failure;
 use crate::request::{Body, Empty, FromBody, Ids, OptionalBody, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::sign_in::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()

@@ -3,6 +3,7 @@
 mod simulation;
 
 use axum::extract::State;
+use peat_gateway_api_types::{RuleBody, RuleView};
 use peat_gateway_control::Reply;
 use peat_gateway_control::enrollment::rules::Rule;
 use utoipa_axum::router::OpenApiRouter;
@@ -11,7 +12,7 @@ use utoipa_axum::routes;
 use super::Api;
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use crate::shapes::rules::{RuleBody, RuleView};
+use crate::convert::rules::{rule_terms, rule_view};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -22,7 +23,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 fn respond(reply: Reply<Rule>) -> ApiResponse<RuleView> {
     let revision = reply.value.stored.stamp.revision;
-    ApiResponse::of(reply, RuleView::from).tagged(revision)
+    ApiResponse::of(reply, rule_view).tagged(revision)
 }
 
 /// Creates an admission rule.
@@ -39,7 +40,7 @@ async fn create_rule(
     request: WriteRequest<Body<RuleBody>>,
 ) -> HandlerResult<RuleView> {
     let reply =
-        api.service.put_rule(&request.call, &org, None, request.body.0.terms()?, None).await?;
+        api.service.put_rule(&request.call, &org, None, rule_terms(request.body.0)?, None).await?;
     let location = format!("/orgs/{org}/policy-rules/{}", reply.value.stored.id.id);
     Ok(respond(reply).created(&location))
 }
@@ -57,7 +58,7 @@ async fn list_rules(
     request: ReadRequest<()>,
 ) -> HandlerResult<Vec<RuleView>> {
     let reply = api.service.rules(&request.call, &org).await?;
-    Ok(ApiResponse::of(reply, |rules| rules.into_iter().map(Into::into).collect()))
+    Ok(ApiResponse::of(reply, |rules| rules.into_iter().map(rule_view).collect()))
 }
 
 /// Returns an admission rule.
@@ -90,7 +91,7 @@ async fn replace_rule(
 ) -> HandlerResult<RuleView> {
     let WriteRequest { call, body: Body(body), expected_revision } = request;
     Ok(respond(
-        api.service.put_rule(&call, &org, Some(&id), body.terms()?, expected_revision).await?,
+        api.service.put_rule(&call, &org, Some(&id), rule_terms(body)?, expected_revision).await?,
     ))
 }
 

@@ -1,16 +1,17 @@
 //! The route for simulating admission rules.
 
 use axum::extract::State;
+use peat_gateway_api_types::{SimulationBody, SimulationView};
 use peat_gateway_control::Error;
 use peat_gateway_control::enrollment::rules::Specimen;
 use peat_gateway_control::providers::Proof;
 use peat_gateway_identity::Claims;
 
 use crate::Api;
+use crate::convert::applicant::certificate_chain;
+use crate::convert::simulation::simulation_view;
 use crate::request::{Body, Ids, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::applicant::chain;
-use crate::shapes::simulation::{SimulationBody, SimulationView};
 
 /// Maximum size of `claims` as JSON. Claims that are too large for a token are rejected.
 const CLAIMS_BYTES_MAX: usize = 32 << 10;
@@ -37,7 +38,9 @@ pub(super) async fn simulate_rules(
         (Some(claims), None, None, None) if is_small(&claims) => Specimen::Claims(claims),
         (None, Some(token), None, None) => Specimen::Proof(Proof::Token(token.trim().to_owned())),
         (None, None, Some(assertion), None) => Specimen::Proof(Proof::Assertion(assertion)),
-        (None, None, None, Some(pem)) => Specimen::Proof(Proof::Certificate(chain(&pem)?)),
+        (None, None, None, Some(pem)) => {
+            Specimen::Proof(Proof::Certificate(certificate_chain(&pem)?))
+        }
         _ => {
             let detail = format!(
                 "specify exactly one of `claims` (at most {CLAIMS_BYTES_MAX} bytes), `token`, `assertion` and `certificate`"
@@ -47,5 +50,5 @@ pub(super) async fn simulate_rules(
     };
     let reply =
         api.service.simulate_rules(&call, (&org, &body.app_id), body.idp_id, specimen).await?;
-    Ok(ApiResponse::of(reply, SimulationView::from).secret())
+    Ok(ApiResponse::of(reply, simulation_view).secret())
 }

@@ -2,6 +2,7 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::query::DeadLettersQuery;
+use peat_gateway_api_types::{CountView, DiscardBody, LetterView, OpenedLetterView, RedriveBody};
 use peat_gateway_control::Error;
 use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::LetterChoice;
@@ -9,13 +10,11 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
+use crate::convert::dead_letters::{dead_letter_with_event, selection};
 use crate::paging::page_limit;
 use crate::query::invalid_parameter;
 use crate::request::{Body, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::dead_letters::{
-    CountView, DiscardBody, LetterView, OpenedLetterView, RedriveBody,
-};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -82,7 +81,7 @@ async fn get_letter(
     request: ReadRequest<()>,
 ) -> HandlerResult<OpenedLetterView> {
     let reply = api.service.letter(&request.call, (&org, &sink), sequence).await?;
-    Ok(ApiResponse::of(reply, OpenedLetterView::from))
+    Ok(ApiResponse::of(reply, dead_letter_with_event))
 }
 
 /// Redelivers rejected dead letters, in order per document. Events that they were blocking are delivered
@@ -103,7 +102,7 @@ async fn redrive_letters(
 ) -> HandlerResult<CountView> {
     let Body(RedriveBody { which, dry_run }) = request.body;
     let of = (org.as_str(), sink.as_str());
-    let reply = api.service.redrive_letters(&request.call, of, which.parse()?, dry_run).await?;
+    let reply = api.service.redrive_letters(&request.call, of, selection(which)?, dry_run).await?;
     let job = api.service.job_of_redrive(&org, &reply).filter(|_| !dry_run);
     Ok(ApiResponse::of(reply, |letters| CountView { letters }).with_job(job))
 }
@@ -122,7 +121,7 @@ async fn discard_letters(
     request: WriteRequest<Body<DiscardBody>>,
 ) -> HandlerResult<CountView> {
     let Body(DiscardBody { which, reason, dry_run }) = request.body;
-    let (of, choice) = ((org.as_str(), sink.as_str()), which.parse()?);
+    let (of, choice) = ((org.as_str(), sink.as_str()), selection(which)?);
     let reply = api.service.discard_letters(&request.call, of, choice, reason, dry_run).await?;
     Ok(ApiResponse::of(reply, |letters| CountView { letters }))
 }

@@ -1,15 +1,15 @@
 //! Delivery to a sink: status, attempts, test events and seeks.
 
 use axum::extract::State;
-use peat_gateway_control::sinks::status::SinkStatus;
+use peat_gateway_api_types::{AttemptView, CursorView, SeekBody, SinkBody, SinkStatus, SinkView};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
+use crate::convert::delivery::{cursor_view, seek};
+use crate::convert::sinks::{new_sink, sink_view};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::delivery::{AttemptView, CursorView, SeekBody};
-use crate::shapes::sinks::{SinkBody, SinkView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -34,7 +34,7 @@ async fn get_cursor(
     request: ReadRequest<()>,
 ) -> HandlerResult<CursorView> {
     let reply = api.service.sink_progress(&request.call, &org, &sink).await?;
-    Ok(ApiResponse::of(reply, CursorView::from))
+    Ok(ApiResponse::of(reply, cursor_view))
 }
 
 /// Returns a sink's state, when and why it entered that state, and its lag.
@@ -49,9 +49,10 @@ async fn get_sink_status(
     Ids((org, sink)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<SinkStatus> {
-    Ok(ApiResponse::of(api.service.sink_status(&request.call, (&org, &sink)).await?, |status| {
-        status
-    }))
+    Ok(ApiResponse::of(
+        api.service.sink_status(&request.call, (&org, &sink)).await?,
+        SinkStatus::from,
+    ))
 }
 
 /// Lists a sink's last 100 delivery attempts, newest first.
@@ -106,7 +107,7 @@ async fn test_new_sink(
 ) -> HandlerResult<AttemptView> {
     let Body(body) = request.body;
     Ok(ApiResponse::of(
-        api.service.test_new_sink(&request.call, &org, body.parse()?).await?,
+        api.service.test_new_sink(&request.call, &org, new_sink(body)?).await?,
         AttemptView::from,
     ))
 }
@@ -126,8 +127,8 @@ async fn seek_sink(
     request: WriteRequest<Body<SeekBody>>,
 ) -> HandlerResult<SinkView> {
     let WriteRequest { call, body: Body(SeekBody { to }), expected_revision } = request;
-    let seek = to.into();
+    let seek = seek(to);
     let reply = api.service.seek_sink(&call, (&org, &sink), expected_revision, seek).await?;
     let revision = reply.value.revision;
-    Ok(ApiResponse::of(reply, SinkView::from).tagged(revision))
+    Ok(ApiResponse::of(reply, sink_view).tagged(revision))
 }

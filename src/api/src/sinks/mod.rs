@@ -5,18 +5,19 @@ mod delivery;
 
 use axum::extract::State;
 use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
+use peat_gateway_api_types::{CredentialNames, DeletionPreview, SinkBody, SinkPatch, SinkView};
 use peat_gateway_control::Reply;
-use peat_gateway_control::removal::{Part, Removal};
+use peat_gateway_control::removal::Part;
 use peat_gateway_control::sinks::{SinkChanges, WrittenSink};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
+use crate::convert::sinks::{new_sink, sink_changes, sink_view};
 use crate::deletion::{Deletion, delete};
 use crate::paging::{Paging, cursor_after};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
-use crate::shapes::sinks::{CredentialNames, SinkBody, SinkPatch, SinkView};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -33,7 +34,7 @@ fn respond(reply: Reply<WrittenSink>) -> ApiResponse<SinkView> {
     let revision = reply.value.sink.revision;
     let shows_secret = reply.value.signing_secret.is_some();
     let response = ApiResponse::of(reply, |WrittenSink { sink, signing_secret }| {
-        let mut view = SinkView::from(sink);
+        let mut view = sink_view(sink);
         view.signing_secret = signing_secret.map(|secret| secret.expose().to_owned());
         view
     })
@@ -61,7 +62,7 @@ async fn list_sinks(
         let cursor = cursor_after(last.sink_id.as_str());
         format!("/orgs/{org}/sinks?limit={limit}&cursor={cursor}")
     });
-    Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(SinkView::from).collect())
+    Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(sink_view).collect())
         .with_next_page(next))
 }
 
@@ -79,7 +80,7 @@ async fn create_sink(
     request: WriteRequest<Body<SinkBody>>,
 ) -> HandlerResult<SinkView> {
     let Body(body) = request.body;
-    let reply = api.service.create_sink(&request.call, &org, body.parse()?).await?;
+    let reply = api.service.create_sink(&request.call, &org, new_sink(body)?).await?;
     let location = format!("/orgs/{org}/sinks/{}", reply.value.sink.sink_id);
     Ok(respond(reply).created(&location))
 }
@@ -98,7 +99,7 @@ async fn get_sink(
 ) -> HandlerResult<SinkView> {
     let reply = api.service.sink(&request.call, &org, &sink).await?;
     let revision = reply.value.revision;
-    Ok(ApiResponse::of(reply, SinkView::from).tagged(revision))
+    Ok(ApiResponse::of(reply, sink_view).tagged(revision))
 }
 
 /// Updates a sink.
@@ -115,7 +116,7 @@ async fn update_sink(
     request: WriteRequest<Body<SinkPatch>>,
 ) -> HandlerResult<SinkView> {
     let WriteRequest { call, body: Body(body), expected_revision } = request;
-    let changes = body.parse()?;
+    let changes = sink_changes(body)?;
     let reply = api.service.update_sink(&call, &org, &sink, expected_revision, changes).await?;
     Ok(respond(reply))
 }
@@ -126,13 +127,13 @@ async fn update_sink(
     path = "/orgs/{org_id}/sinks/{sink_id}",
     tag = "sinks",
     params(DryRunQuery),
-    responses((status = 204), (status = 200, body = Removal, description = "With dry_run: what would be removed"))
+    responses((status = 204), (status = 200, body = DeletionPreview, description = "With dry_run: what would be removed"))
 )]
 async fn delete_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     deletion: Deletion,
-) -> HandlerResult<Removal> {
+) -> HandlerResult<DeletionPreview> {
     delete(&api, &org, Part::Sink(sink), deletion).await
 }
 
@@ -191,5 +192,8 @@ async fn get_credential_names(
     request: ReadRequest<()>,
 ) -> HandlerResult<CredentialNames> {
     let reply = api.service.sink_credential_names(&request.call, (&org, &sink)).await?;
-    Ok(ApiResponse::of(reply, |(fields, set_at)| CredentialNames { fields, set_at }))
+    Ok(ApiResponse::of(reply, |(fields, set_at)| CredentialNames {
+        fields: fields.into_iter().map(str::to_owned).collect(),
+        set_at,
+    }))
 }
