@@ -54,7 +54,11 @@ impl DocumentMessage {
 }
 
 /// Splits a frame or batch into document messages. Frames of unused types are counted and dropped.
-pub(super) fn sightings(frame: Frame, is_listed: bool, metrics: &Metrics) -> Vec<DocumentMessage> {
+pub(super) fn split_frame(
+    frame: Frame,
+    is_listed: bool,
+    metrics: &Metrics,
+) -> Vec<DocumentMessage> {
     if frame.kind != FrameKind::SyncBatch {
         return single(frame, is_listed, metrics);
     }

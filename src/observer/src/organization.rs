@@ -49,7 +49,7 @@ impl<J: Journal> Organization<J> {
     ) {
         let mut delays = RESTART_BACKOFF.build();
         loop {
-            let began = tokio::time::Instant::now();
+            let started = tokio::time::Instant::now();
             match self.observe(&mut formations, shutdown.child_token()).await {
                 Ok(()) => return,
                 Err(error) => {
@@ -63,7 +63,7 @@ impl<J: Journal> Organization<J> {
                     self.proposer.metrics.restarts.inc();
                 }
             }
-            if began.elapsed() > RESTART_DELAY_MAX * 2 {
+            if started.elapsed() > RESTART_DELAY_MAX * 2 {
                 delays = RESTART_BACKOFF.build();
             }
             let delay = delays.next().unwrap_or(RESTART_DELAY_MAX);
@@ -88,7 +88,7 @@ impl<J: Journal> Organization<J> {
             compactor.await;
             Ok(())
         });
-        let around = FormationContext {
+        let context = FormationContext {
             proposer: self.proposer.clone(),
             jobs,
             compactions,
@@ -99,13 +99,13 @@ impl<J: Journal> Organization<J> {
         let mut closing = BTreeMap::new();
         let outcome = loop {
             let wanted = formations.borrow_and_update().clone();
-            self.reconcile(&mut observed, &mut closing, wanted, &around, &mut tasks);
+            self.reconcile(&mut observed, &mut closing, wanted, &context, &mut tasks);
             tokio::select! {
                 () = shutdown.cancelled() => break Ok(()),
                 changed = formations.changed() => if changed.is_err() { break Ok(()) },
                 Some(ended) = tasks.join_next() => match ended {
                     Ok(Ok(())) => {}
-                    Ok(Err(broken)) => break Err(broken),
+                    Ok(Err(failure)) => break Err(failure),
                     Err(error) => break Err(RestartRequired(error.to_string())),
                 },
             }
@@ -125,7 +125,7 @@ impl<J: Journal> Organization<J> {
         observed: &mut BTreeMap<AppId, Observed>,
         closing: &mut BTreeMap<AppId, CancellationToken>,
         wanted: Vec<Formation>,
-        around: &FormationContext<J>,
+        context: &FormationContext<J>,
         tasks: &mut JoinSet<Result<(), RestartRequired>>,
     ) {
         closing.retain(|_, ended| !ended.is_cancelled());
@@ -143,7 +143,7 @@ impl<J: Journal> Organization<J> {
             if observed.contains_key(&formation.app_id) {
                 continue;
             }
-            let close = around.shutdown.child_token();
+            let close = context.shutdown.child_token();
             let ended = CancellationToken::new();
             let running = Observed {
                 identity: Identity::of(&formation),
@@ -152,14 +152,14 @@ impl<J: Journal> Organization<J> {
             };
             let before = closing.remove(&formation.app_id);
             observed.insert(formation.app_id.clone(), running);
-            let around = FormationContext { shutdown: close, ..around.clone() };
+            let context = FormationContext { shutdown: close, ..context.clone() };
             tasks.spawn(async move {
                 let _ended = ended.drop_guard();
                 if let Some(before) = before {
                     // The previous task must first release the UDP port that devices expect.
                     before.cancelled().await;
                 }
-                formation::run(around, formation).await
+                formation::run(context, formation).await
             });
         }
     }

@@ -20,7 +20,7 @@ pub(super) struct SyncReply {
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Urgency {
     /// The device has changes that the gateway needs, or is waiting for an ack.
-    Now,
+    Urgent,
     /// The device has nothing new. The reply is an optional ack that the gateway is up to date.
-    Courtesy,
+    Optional,
 }

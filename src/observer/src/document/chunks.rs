@@ -71,28 +71,28 @@ struct Chunk<'a> {
 
 /// Returns the changes that a sync message carries.
 pub(crate) fn changes_of(message: &Message) -> Result<Vec<Change>, ChunkError> {
-    let mut allowance = DecodeBudget::default();
+    let mut budget = DecodeBudget::default();
     let mut found = Vec::new();
     for blob in message.changes.iter() {
-        found.extend(changes(blob, &mut allowance)?);
+        found.extend(changes(blob, &mut budget)?);
     }
     Ok(found)
 }
 
 /// Returns the changes in `blob` in order of appearance. A document chunk's changes are in causal order.
-fn changes(blob: &[u8], allowance: &mut DecodeBudget) -> Result<Vec<Change>, ChunkError> {
+fn changes(blob: &[u8], budget: &mut DecodeBudget) -> Result<Vec<Change>, ChunkError> {
     let mut found = Vec::new();
     let mut rest = blob;
     while !rest.is_empty() {
-        let (chunk, body) = measured(&mut rest, allowance)?;
+        let (chunk, body) = take_chunk(&mut rest, budget)?;
         if let Some(body) = body {
             // Automerge gets the inflated chunk, so that the body isn't inflated twice.
             let inflated = inflated(chunk.checksum, &body)?;
-            found.push(guarded(|| Change::try_from(inflated.as_slice()))?);
+            found.push(catch_panic(|| Change::try_from(inflated.as_slice()))?);
         } else if chunk.kind == ChunkType::Change {
-            found.push(guarded(|| Change::try_from(chunk.bytes))?);
+            found.push(catch_panic(|| Change::try_from(chunk.bytes))?);
         } else {
-            let document = guarded(|| Automerge::load(chunk.bytes))?;
+            let document = catch_panic(|| Automerge::load(chunk.bytes))?;
             found.extend(document.get_changes(&[]));
         }
     }
@@ -121,24 +121,26 @@ pub(crate) fn stored_changes(mut stored: &[u8]) -> Result<Vec<Change>, ChunkErro
     while !stored.is_empty() {
         let chunk;
         (chunk, stored) = split(stored)?;
-        changes.push(guarded(|| Change::try_from(chunk.bytes))?);
+        changes.push(catch_panic(|| Change::try_from(chunk.bytes))?);
     }
     Ok(changes)
 }
 
 /// Loads a saved document.
 pub(crate) fn document(saved: &[u8]) -> Result<Automerge, ChunkError> {
-    let mut allowance = DecodeBudget::default();
+    let mut budget = DecodeBudget::default();
     let mut rest = saved;
     while !rest.is_empty() {
-        measured(&mut rest, &mut allowance)?;
+        take_chunk(&mut rest, &mut budget)?;
     }
-    guarded(|| Automerge::load(saved))
+    catch_panic(|| Automerge::load(saved))
 }
 
 /// Runs an Automerge read and turns a panic into an error. Automerge panics on some malformed
 /// input.
-pub(crate) fn guarded<T, E: Display>(read: impl FnOnce() -> Result<T, E>) -> Result<T, ChunkError> {
+pub(crate) fn catch_panic<T, E: Display>(
+    read: impl FnOnce() -> Result<T, E>,
+) -> Result<T, ChunkError> {
     let read = catch_unwind(AssertUnwindSafe(read))
         .map_err(|_| ChunkError::Body("Automerge panicked on the input".to_owned()))?;
     read.map_err(|error| ChunkError::Body(error.to_string()))
@@ -146,18 +148,18 @@ pub(crate) fn guarded<T, E: Display>(read: impl FnOnce() -> Result<T, E>) -> Res
 
 /// Consumes the first chunk and charges it to the decoding budget. For a deflated change, also returns the
 /// inflated body.
-fn measured<'a>(
+fn take_chunk<'a>(
     rest: &mut &'a [u8],
-    allowance: &mut DecodeBudget,
+    budget: &mut DecodeBudget,
 ) -> Result<(Chunk<'a>, Option<Vec<u8>>), ChunkError> {
     let chunk;
     (chunk, *rest) = split(rest)?;
     let inflated = if chunk.kind == ChunkType::CompressedChange {
-        Some(allowance.inflate(chunk.body)?)
+        Some(budget.inflate(chunk.body)?)
     } else {
         None
     };
-    allowance.cover(chunk.kind, inflated.as_deref().unwrap_or(chunk.body))?;
+    budget.charge_chunk(chunk.kind, inflated.as_deref().unwrap_or(chunk.body))?;
     Ok((chunk, inflated))
 }
 

@@ -6,14 +6,14 @@ use std::time::Instant;
 use peat_gateway_mesh::frame::FrameKind;
 use peat_gateway_state::space::ReadError;
 
-use crate::document_message::{DocumentMessage, sightings};
+use crate::document_message::{DocumentMessage, split_frame};
 use crate::journal::Journal;
 use crate::link::connection::Arrival;
 use crate::metrics::Metrics;
 use crate::observation::Observation;
 
 /// Drops snapshots that are superseded by a later snapshot of the same document on the same link.
-pub(super) fn keep_newest_states(frames: &mut VecDeque<Arrival>) {
+pub(super) fn drop_superseded_snapshots(frames: &mut VecDeque<Arrival>) {
     let mut seen = HashSet::new();
     let mut kept = VecDeque::with_capacity(frames.len());
     while let Some(arrival) = frames.pop_back() {
@@ -37,18 +37,18 @@ pub(crate) fn observe<J: Journal>(
     metrics: &Metrics,
 ) -> Result<(), ReadError> {
     let now = Instant::now();
-    observation.take_rested(now)?;
+    observation.process_deferred(now)?;
     while observation.has_room()
         && let Some(arrival) = frames.pop_front()
     {
-        let (link, mut said, share) = match arrival {
-            Arrival::Frame { link, frame, is_listed, share } => {
+        let (link, mut messages, permit) = match arrival {
+            Arrival::Frame { link, frame, is_listed, permit } => {
                 if frame.kind == FrameKind::WindowedHistory {
                     observation.skip_windowed_history(link, &frame.key);
                 }
-                (link, VecDeque::from(sightings(frame, is_listed, metrics)), share)
+                (link, VecDeque::from(split_frame(frame, is_listed, metrics)), permit)
             }
-            Arrival::Begun { link, said, share } => (link, said, share),
+            Arrival::Partial { link, messages, permit } => (link, messages, permit),
             Arrival::Malformed { link, reason } => {
                 observation.take(link, DocumentMessage::Malformed(reason), now)?;
                 continue;
@@ -56,12 +56,12 @@ pub(crate) fn observe<J: Journal>(
             Arrival::Connected { .. } | Arrival::Closed { .. } => continue,
         };
         while observation.has_room()
-            && let Some(sighting) = said.pop_front()
+            && let Some(message) = messages.pop_front()
         {
-            observation.take(link, sighting, now)?;
+            observation.take(link, message, now)?;
         }
-        if !said.is_empty() {
-            frames.push_front(Arrival::Begun { link, said, share });
+        if !messages.is_empty() {
+            frames.push_front(Arrival::Partial { link, messages, permit });
         }
     }
     Ok(())

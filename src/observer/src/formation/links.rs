@@ -22,7 +22,7 @@ use crate::reply::{LinkId, SyncReply};
 /// How often a formation's lag behind its devices is logged and written to the state.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// Minimum lag, in documents, that is logged.
-const BEHIND_NOTED: u64 = 100;
+const LOGGED_LAG_MIN: u64 = 100;
 
 /// A device that still has this many documents to send isn't probed for suppressed writes.
 pub(crate) const CATCHING_UP_MIN: u64 = 100;
@@ -33,19 +33,19 @@ pub(super) type Roster = HashMap<LinkId, LinkHandle>;
 /// The links whose devices are due for a probe or reminder about individual documents.
 #[derive(Default)]
 pub(crate) struct DueProbes {
-    questioned: Vec<LinkId>,
-    reminded: Vec<LinkId>,
+    to_probe: Vec<LinkId>,
+    to_remind: Vec<LinkId>,
     /// Links whose device sent no list, with their activity at that time.
     unlisted: Vec<(LinkId, LinkActivity)>,
 }
 
 struct OpenLink {
-    ours: LinkHandle,
-    vigil: LinkMonitor,
+    handle: LinkHandle,
+    monitor: LinkMonitor,
     /// Whether replies were dropped since the last full sync request.
-    left_out: bool,
+    has_dropped_replies: bool,
     /// The last announcement of the gateway's certificate that was sent to this device.
-    told: Option<Bytes>,
+    sent_announcement: Option<Bytes>,
 }
 
 /// The open links of one formation. Dropping the value subtracts the links from the gauges.
@@ -60,7 +60,7 @@ pub(crate) struct Links {
     /// The number of documents that devices have and that aren't journaled yet.
     behind: u64,
     /// When `behind` was last reported.
-    behind_noted: Instant,
+    lag_reported_at: Instant,
     /// Wakes the task that writes the connected devices to the state.
     peers_changed: Arc<Notify>,
 }
@@ -81,7 +81,7 @@ impl Links {
             roster: watch::Sender::default(),
             announcement,
             behind: 0,
-            behind_noted: Instant::now(),
+            lag_reported_at: Instant::now(),
             peers_changed,
         }
     }
@@ -96,11 +96,14 @@ impl Links {
         &mut self,
         link: LinkId,
         peer: ConnectedPeer,
-        ours: LinkHandle,
-        vigil: LinkMonitor,
+        handle: LinkHandle,
+        monitor: LinkMonitor,
     ) {
-        self.roster.send_modify(|roster| drop(roster.insert(link, ours.clone())));
-        self.open.insert(link, OpenLink { ours, vigil, left_out: false, told: None });
+        self.roster.send_modify(|roster| drop(roster.insert(link, handle.clone())));
+        self.open.insert(
+            link,
+            OpenLink { handle, monitor, has_dropped_replies: false, sent_announcement: None },
+        );
         self.observer.peers.add(&self.org, &self.app, link, peer);
         self.observer.metrics.links.inc();
         self.peers_changed.notify_one();
@@ -118,89 +121,92 @@ impl Links {
 
     /// Sends the observation's replies, reports new changes to the link monitors, and closes the links that
     /// the observation wants closed.
-    pub(super) fn hand_out<J: Journal>(&mut self, observation: &mut Observation<J>) {
-        for SyncReply { link, document, payload, urgency } in observation.take_answers() {
+    pub(super) fn dispatch<J: Journal>(&mut self, observation: &mut Observation<J>) {
+        for SyncReply { link, document, payload, urgency } in observation.take_replies() {
             if let Some(open) = self.open.get(&link) {
                 self.observer.metrics.answers.inc();
-                open.ours.outbox.answer(document, payload, urgency);
+                open.handle.outbox.reply(document, payload, urgency);
             }
         }
-        for (link, changes) in observation.take_news() {
+        for (link, changes) in observation.take_change_counts() {
             if let Some(open) = self.open.get_mut(&link) {
-                open.vigil.has_news(changes);
+                open.monitor.record_changes(changes);
             }
         }
         for link in observation.take_closing() {
             if let Some(open) = self.open.get(&link) {
                 tracing::info!(app = %self.app, "closing link to device");
-                open.ours.close.close(CloseReason::Confused);
+                open.handle.close.close(CloseReason::SyncError);
             }
         }
     }
 
     /// Sends the full sync requests that are due and closes unresponsive links. Returns work for
-    /// [`Links::inquire`].
-    pub(crate) fn care<J: Journal>(
+    /// [`Links::send_probes`].
+    pub(crate) fn run_monitors<J: Journal>(
         &mut self,
         observation: &mut Observation<J>,
     ) -> Option<DueProbes> {
-        let takes_again = observation.takes_again(Instant::now());
+        let take_expired_holds = observation.take_expired_holds(Instant::now());
         let mut due = DueProbes::default();
         let now = tokio::time::Instant::now();
         let announcement = self.announcement.borrow().clone();
         let mut behind = 0;
         for (link, open) in &mut self.open {
-            let LinkHandle { outbox, close, pulse, .. } = &open.ours;
+            let LinkHandle { outbox, close, tracker, .. } = &open.handle;
             // Read first, because the device would still be working on this round's probes.
-            open.left_out |= outbox.take_left_out() || takes_again;
-            let owed = observation.incomplete(*link);
-            let signs = pulse.signs(open.left_out, owed > 0, outbox.taken());
+            open.has_dropped_replies |= outbox.take_dropped_replies() || take_expired_holds;
+            let outstanding = observation.incomplete(*link);
+            let activity =
+                tracker.activity(open.has_dropped_replies, outstanding > 0, outbox.taken());
             if let Some(frame) = &announcement
-                && open.told.as_ref() != Some(&frame.payload)
+                && open.sent_announcement.as_ref() != Some(&frame.payload)
             {
-                open.told = Some(frame.payload.clone());
+                open.sent_announcement = Some(frame.payload.clone());
                 outbox.request(frame.clone());
             }
-            let left = pulse.entries_left() + owed;
+            let remaining = tracker.entries_left() + outstanding;
             // Probes wait for the previous round's, so that they don't pile up for a stalled device.
             if !outbox.has_requests() {
-                let probes = observation.due_probes(*link, now.into_std(), left >= CATCHING_UP_MIN);
+                let probes =
+                    observation.due_probes(*link, now.into_std(), remaining >= CATCHING_UP_MIN);
                 probes.into_iter().for_each(|probe| outbox.request(probe));
             }
-            match open.vigil.check_pushes(now, signs) {
+            match open.monitor.check_pushes(now, activity) {
                 None => {}
-                Some(PushCheck::Probe) => due.unlisted.push((*link, signs)),
-                Some(PushCheck::Stopped) => observation.note_pushing(*link, false),
-                Some(PushCheck::Working) => observation.note_pushing(*link, true),
+                Some(PushCheck::Probe) => due.unlisted.push((*link, activity)),
+                Some(PushCheck::Stopped) => observation.record_pushing(*link, false),
+                Some(PushCheck::Working) => observation.record_pushing(*link, true),
             }
-            match open.vigil.look(now, signs) {
+            match open.monitor.next_action(now, activity) {
                 None => {}
-                Some(LinkAction::Ask) => {
-                    open.left_out = false;
-                    pulse.expect_list();
+                Some(LinkAction::FullSync) => {
+                    open.has_dropped_replies = false;
+                    tracker.expect_list();
                     outbox.request(negentropy::empty_init());
                 }
-                Some(LinkAction::Question) => due.questioned.push(*link),
-                Some(LinkAction::Probe) => match observation.liveness_probe(*link) {
+                Some(LinkAction::DocumentProbe) => due.to_probe.push(*link),
+                Some(LinkAction::LivenessProbe) => match observation.liveness_probe(*link) {
                     Some(probe) => outbox.request(probe),
-                    None => open.vigil.has_no_probe(),
+                    None => open.monitor.cancel_probe(),
                 },
-                Some(LinkAction::Remind) => due.reminded.push(*link),
-                Some(LinkAction::Unheard) => close.close(CloseReason::Unheard),
-                Some(LinkAction::Unanswered) => {
+                Some(LinkAction::Remind) => due.to_remind.push(*link),
+                Some(LinkAction::Silent) => close.close(CloseReason::Silent),
+                Some(LinkAction::Unresponsive) => {
                     self.observer.metrics.links_unanswered.inc();
-                    close.close(CloseReason::Unanswered);
+                    close.close(CloseReason::Unresponsive);
                 }
             }
             // Each reply makes the device push that document again. During a backlog of replies, that exhausts
             // its rate limit and it drops new writes, so it hasn't caught up yet.
             let replies = outbox.urgent_replies();
-            let left = if replies >= CATCHING_UP_MIN { left.max(replies) } else { left };
-            self.observer.peers.note_behind(&self.org, &self.app, *link, left);
-            behind += left;
+            let remaining =
+                if replies >= CATCHING_UP_MIN { remaining.max(replies) } else { remaining };
+            self.observer.peers.record_lag(&self.org, &self.app, *link, remaining);
+            behind += remaining;
         }
-        self.note_behind(behind);
-        (!due.questioned.is_empty() || !due.reminded.is_empty() || !due.unlisted.is_empty())
+        self.record_lag(behind);
+        (!due.to_probe.is_empty() || !due.to_remind.is_empty() || !due.unlisted.is_empty())
             .then_some(due)
     }
 
@@ -208,44 +214,44 @@ impl Links {
     ///
     /// # Errors
     /// The committed state can't be read.
-    pub(super) fn inquire<J: Journal>(
+    pub(super) fn send_probes<J: Journal>(
         &mut self,
         due: DueProbes,
         observation: &mut Observation<J>,
     ) -> Result<(), ReadError> {
-        for link in due.reminded {
+        for link in due.to_remind {
             observation.remind(link)?;
         }
-        for (link, signs) in due.unlisted {
+        for (link, activity) in due.unlisted {
             if let Some(probe) = observation.any_probe(link)?
                 && let Some(open) = self.open.get_mut(&link)
             {
-                open.ours.outbox.request(probe);
-                open.vigil.has_probed_pushes(tokio::time::Instant::now(), signs);
+                open.handle.outbox.request(probe);
+                open.monitor.record_push_probe(tokio::time::Instant::now(), activity);
             }
         }
-        for link in due.questioned {
-            if !observation.question(link)?
+        for link in due.to_probe {
+            if !observation.probe_device(link)?
                 && let Some(open) = self.open.get_mut(&link)
             {
-                open.vigil.has_no_question();
+                open.monitor.fall_back_to_full_sync();
             }
         }
         Ok(())
     }
 
     /// Reports the formation's lag behind its devices, in documents.
-    fn note_behind(&mut self, behind: u64) {
+    fn record_lag(&mut self, behind: u64) {
         let before = std::mem::replace(&mut self.behind, behind);
         self.observer.metrics.documents_behind.add(behind as i64 - before as i64);
         let has_caught_up = behind == 0 && before > 0;
-        if !has_caught_up && (behind == 0 || self.behind_noted.elapsed() < PROGRESS_INTERVAL) {
+        if !has_caught_up && (behind == 0 || self.lag_reported_at.elapsed() < PROGRESS_INTERVAL) {
             return;
         }
-        self.behind_noted = Instant::now();
+        self.lag_reported_at = Instant::now();
         // The lag is also written to the state, so that the other nodes of the cluster can report it.
         self.peers_changed.notify_one();
-        if before.max(behind) >= BEHIND_NOTED {
+        if before.max(behind) >= LOGGED_LAG_MIN {
             let (org, app) = (&self.org, &self.app);
             tracing::info!(%org, %app, documents = behind, "documents left to sync from devices");
         }

@@ -31,18 +31,18 @@ struct Revocations {
     /// The encoded revocations, in the order in which they became known.
     frames: Vec<Frame>,
     /// The number of frames already sent on each open link.
-    told: HashMap<LinkId, usize>,
+    sent: HashMap<LinkId, usize>,
 }
 
 /// Enforces membership on one formation's links. Runs concurrently with the observation, so that a large
 /// document can't delay a revocation.
 pub(super) struct Membership<J> {
     journal: J,
-    place: (OrgId, AppId),
+    formation_id: (OrgId, AppId),
     access: Access,
-    troubles: FormationPeerErrors,
+    peer_errors: FormationPeerErrors,
     roster: watch::Receiver<Roster>,
-    twins: DuplicateKeyDetector,
+    detector: DuplicateKeyDetector,
     revocations: Revocations,
 }
 
@@ -50,13 +50,13 @@ impl<J: Journal> Membership<J> {
     /// Creates the checker with an empty list of revocations.
     pub(super) fn new(
         journal: J,
-        place: (OrgId, AppId),
+        formation_id: (OrgId, AppId),
         access: Access,
-        troubles: FormationPeerErrors,
+        peer_errors: FormationPeerErrors,
         roster: watch::Receiver<Roster>,
     ) -> Self {
-        let (twins, revocations) = Default::default();
-        Self { journal, place, access, troubles, roster, twins, revocations }
+        let (detector, revocations) = Default::default();
+        Self { journal, formation_id, access, peer_errors, roster, detector, revocations }
     }
 
     /// Checks the links periodically. Returns only if the committed state can't be read.
@@ -66,8 +66,8 @@ impl<J: Journal> Membership<J> {
         loop {
             checks.tick().await;
             let links = self.roster.borrow().clone();
-            if let Err(broken) = self.check_access(&links).await {
-                return broken;
+            if let Err(error) = self.check_access(&links).await {
+                return error;
             }
         }
     }
@@ -78,30 +78,30 @@ impl<J: Journal> Membership<J> {
             return Ok(());
         }
         let keys: BTreeSet<_> = links.values().map(|open| open.id).collect();
-        let judged = self
+        let statuses = self
             .access
-            .standings(keys.into_iter().collect(), true)
+            .admission_statuses(keys.into_iter().collect(), true)
             .await
             .map_err(RestartRequired)?;
-        for (key, standing) in judged {
-            if standing.is_admitted() {
+        for (key, admission_status) in statuses {
+            if admission_status.is_admitted() {
                 continue;
             }
             for open in links.values().filter(|open| open.id == key) {
-                self.access.tell(key, standing, open.address);
-                open.close.close(CloseReason::Refused);
+                self.access.report_rejection(key, admission_status, open.address);
+                open.close.close(CloseReason::Rejected);
             }
         }
-        let uses: Vec<KeyUsage> = links.values().map(LinkHandle::shows).collect();
-        if let Some(keys) = self.twins.look(&uses, tokio::time::Instant::now()) {
-            self.troubles.in_two_places(&keys);
+        let usages: Vec<KeyUsage> = links.values().map(LinkHandle::key_usage).collect();
+        if let Some(keys) = self.detector.check(&usages, tokio::time::Instant::now()) {
+            self.peer_errors.record_duplicate_keys(&keys);
         }
-        self.tell_revocations(links).await
+        self.announce_revocations(links).await
     }
 
     /// Sends each connected device the revocations that it hasn't been sent yet.
-    async fn tell_revocations(&mut self, links: &Roster) -> Result<(), RestartRequired> {
-        let (org, app) = self.place.clone();
+    async fn announce_revocations(&mut self, links: &Roster) -> Result<(), RestartRequired> {
+        let (org, app) = self.formation_id.clone();
         let (journal, known) = (self.journal.clone(), self.revocations.known);
         let read = blocking(move || journal.revocations(&org, &app, known)).await?;
         if let Some((newest, all)) = read {
@@ -114,10 +114,10 @@ impl<J: Journal> Membership<J> {
                 }
             }
         }
-        let Revocations { frames, told, .. } = &mut self.revocations;
-        told.retain(|link, _| links.contains_key(link));
+        let Revocations { frames, sent, .. } = &mut self.revocations;
+        sent.retain(|link, _| links.contains_key(link));
         for (link, open) in links {
-            let before = told.insert(*link, frames.len()).unwrap_or(0);
+            let before = sent.insert(*link, frames.len()).unwrap_or(0);
             for frame in &frames[before..] {
                 open.outbox.request(frame.clone());
             }

@@ -40,12 +40,12 @@ pub(crate) use links::CATCHING_UP_MIN;
 pub(crate) use links::Links;
 use membership::Membership;
 use observing::ObservationTask;
-use opening::begin;
+use opening::open_with_retries;
 
 /// How often the connected devices are written to the state.
-const REMEMBER_INTERVAL: Duration = Duration::from_secs(60);
+const PERSIST_INTERVAL: Duration = Duration::from_secs(60);
 /// How long new connections are batched before their devices are written to the state.
-const REMEMBER_DELAY: Duration = Duration::from_secs(1);
+const PERSIST_DELAY: Duration = Duration::from_secs(1);
 /// Timeout for closing the endpoint.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -54,23 +54,23 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// The committed state can't be read. All of the organization's tasks must restart.
 pub(crate) async fn run<J: Journal>(
-    around: FormationContext<J>,
+    context: FormationContext<J>,
     formation: Formation,
 ) -> Result<(), RestartRequired> {
-    let _tracked = around.proposer.metrics.gaps.track(&around.proposer.org, &formation.app_id);
-    let Some((endpoint, key, secret)) = begin(&around, &formation).await else {
+    let _tracked = context.proposer.metrics.gaps.track(&context.proposer.org, &formation.app_id);
+    let Some((endpoint, key, secret)) = open_with_retries(&context, &formation).await else {
         return Ok(());
     };
-    let (org, app) = (around.proposer.org.clone(), formation.app_id.clone());
-    let metrics = around.proposer.metrics.clone();
+    let (org, app) = (context.proposer.org.clone(), formation.app_id.clone());
+    let metrics = context.proposer.metrics.clone();
     metrics.formations.inc();
-    let remembered = {
-        let (journal, org, app) = (around.proposer.journal.clone(), org.clone(), app.clone());
-        blocking(move || journal.remembered_peers(&org, &app)).await?
+    let stored_peers = {
+        let (journal, org, app) = (context.proposer.journal.clone(), org.clone(), app.clone());
+        blocking(move || journal.stored_peers(&org, &app)).await?
     };
-    let (targets, nameless) =
-        dialing::targets(&formation.static_peers, &remembered, &secret, endpoint.id());
-    for peer in nameless {
+    let (targets, unnamed) =
+        dialing::targets(&formation.static_peers, &stored_peers, &secret, endpoint.id());
+    for peer in unnamed {
         tracing::warn!(
             %org, %app, peer,
             "cannot dial a static peer without its name or endpoint ID; use name@host:port"
@@ -81,84 +81,86 @@ pub(crate) async fn run<J: Journal>(
         "observing a formation"
     );
     let (arrivals, inbox) = mpsc::channel(ARRIVALS_MAX);
-    let links_shutdown = around.shutdown.child_token();
-    let desk = EnrollmentHandler {
-        service: around.observer.service.clone(),
+    let links_shutdown = context.shutdown.child_token();
+    let enrollment = EnrollmentHandler {
+        service: context.observer.service.clone(),
         org: org.clone(),
         app: app.clone(),
         mesh_id: formation.mesh_id.clone(),
     };
     let certificate = OwnCertificate::new();
     let announcement = certificate.announcement();
-    let certifying = certificate.clone().keep(
-        around.observer.service.clone(),
+    let certifying = certificate.clone().maintain(
+        context.observer.service.clone(),
         (org.clone(), app.clone()),
         PublicKey(*endpoint.id().as_bytes()),
-        around.proposer.journal.actor(),
+        context.proposer.journal.actor(),
     );
-    let certifying_ends = links_shutdown.clone();
-    tokio::spawn(async move { certifying_ends.run_until_cancelled(certifying).await });
-    let troubles = around.observer.troubles.of(&org, &app, metrics.gaps.of(&org, &app));
+    let certifying_shutdown = links_shutdown.clone();
+    tokio::spawn(async move { certifying_shutdown.run_until_cancelled(certifying).await });
+    let peer_errors = context.observer.troubles.of(&org, &app, metrics.gaps.of(&org, &app));
     let access = Access::new(
-        around.proposer.journal.clone(),
-        around.observer.service.clone(),
-        troubles.clone(),
+        context.proposer.journal.clone(),
+        context.observer.service.clone(),
+        peer_errors.clone(),
         (org.clone(), app.clone()),
         endpoint.id(),
     );
-    let mut entrance = LinkServer::new(arrivals);
+    let mut server = LinkServer::new(arrivals);
     // Documents count too, because a leader may have crashed before it persisted its peers.
-    if !remembered.is_empty() || formation.documents > 0 {
-        entrance.note_failover();
+    if !stored_peers.is_empty() || formation.documents > 0 {
+        server.record_failover();
     }
-    let dialling = DialContext {
+    let dial_context = DialContext {
         endpoint: endpoint.clone(),
         key: Arc::new(key),
-        entrance,
-        troubles: troubles.clone(),
+        server,
+        peer_errors: peer_errors.clone(),
         certificate: certificate.clone(),
         access: access.clone(),
         shutdown: links_shutdown.clone(),
     };
-    let dialing = tokio::spawn(dialing::run(dialling, targets, Arc::new(desk)));
+    let dialing = tokio::spawn(dialing::run(dial_context, targets, Arc::new(enrollment)));
     let peers_changed = Arc::new(Notify::new());
-    let remembering = tokio::spawn(remember(
-        around.proposer.clone(),
+    let persisting = tokio::spawn(persist_peers(
+        context.proposer.clone(),
         app.clone(),
         access.clone(),
-        around.observer.peers.clone(),
-        remembered,
+        context.observer.peers.clone(),
+        stored_peers,
         Arc::clone(&peers_changed),
         links_shutdown.clone(),
     ));
-    let place = (org.clone(), app.clone());
-    let links = Links::new(around.observer.clone(), place.clone(), announcement, peers_changed);
-    let journal = around.proposer.journal.clone();
-    let membership = Membership::new(journal, place, access, troubles.clone(), links.roster());
-    let its_own = FormationContext { shutdown: links_shutdown.clone(), ..around.clone() };
-    let observing = ObservationTask::new(its_own, app.clone(), links, inbox);
+    let formation_id = (org.clone(), app.clone());
+    let links =
+        Links::new(context.observer.clone(), formation_id.clone(), announcement, peers_changed);
+    let journal = context.proposer.journal.clone();
+    let membership =
+        Membership::new(journal, formation_id, access, peer_errors.clone(), links.roster());
+    let task_context = FormationContext { shutdown: links_shutdown.clone(), ..context.clone() };
+    let observing = ObservationTask::new(task_context, app.clone(), links, inbox);
     let mut observing = AbortOnDropHandle::new(tokio::spawn(observing.run()));
     let outcome = tokio::select! {
-        ended = &mut observing => ended.unwrap_or_else(|error| Err(RestartRequired(error.to_string()))),
-        broken = membership.enforce() => {
+        joined = &mut observing => joined.unwrap_or_else(|error| Err(RestartRequired(error.to_string()))),
+        failure = membership.enforce() => {
             links_shutdown.cancel();
             // The observation must stop before its peers are cleared. Only the first failure is reported.
             drop(observing.await);
-            Err(broken)
+            Err(failure)
         }
     };
     links_shutdown.cancel();
-    troubles.clear();
-    around.observer.peers.clear(&org, &app);
+    peer_errors.clear();
+    context.observer.peers.clear(&org, &app);
     // Closing doesn't wait long for unresponsive devices, because the next leader dials them anyway.
-    let dialing_goes_on = dialing.abort_handle();
+    let dialing_abort = dialing.abort_handle();
     let closing = timeout(CLOSE_TIMEOUT, async {
         endpoint.close().await;
-        drop((dialing.await, remembering.await));
+        drop((dialing.await, persisting.await));
     });
     if closing.await.is_err() {
         // The dialing task also holds the endpoint, and would keep the port bound.
-        dialing_goes_on.abort();
+        dialing_abort.abort();
         tracing::debug!(%org, %app, "timed out closing connections");
     }
     metrics.formations.dec();
@@ -166,27 +168,27 @@ pub(crate) async fn run<J: Journal>(
 }
 
 /// Writes the connected devices to the state, periodically and shortly after one connects or disconnects.
-async fn remember<J: Journal>(
+async fn persist_peers<J: Journal>(
     proposer: Proposer<J>,
     app: AppId,
     access: Access,
     peers: Peers,
-    remembered: Vec<Peer>,
+    stored_peers: Vec<Peer>,
     peers_changed: Arc<Notify>,
     shutdown: CancellationToken,
 ) {
-    let linked = remembered.into_iter().filter(|peer| peer.link.is_some());
+    let linked = stored_peers.into_iter().filter(|peer| peer.link.is_some());
     let mut linked = linked.map(|peer| (peer.peer_id.clone(), peer)).collect();
-    let mut regularly = interval(REMEMBER_INTERVAL);
-    regularly.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = interval(PERSIST_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let work = async {
         loop {
             tokio::select! {
-                _ = regularly.tick() => {}
-                () = peers_changed.notified() => sleep(REMEMBER_DELAY).await,
+                _ = ticks.tick() => {}
+                () = peers_changed.notified() => sleep(PERSIST_DELAY).await,
             }
             let connected = peers.connected(&proposer.org, &app);
-            peers::remember(&proposer, &app, &access, &connected, &mut linked).await;
+            peers::persist_peers(&proposer, &app, &access, &connected, &mut linked).await;
         }
     };
     shutdown.run_until_cancelled(work).await;

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::context::FormationContext;
-use super::frames::{keep_newest_states, observe};
+use super::frames::{drop_superseded_snapshots, observe};
 use super::links::{DueProbes, Links};
 use crate::journal::Journal;
 use crate::journal::compaction::Growth;
@@ -22,21 +22,21 @@ use crate::link::connection::Arrival;
 use crate::observation::Observation;
 
 /// Maximum number of frames per batch on a blocking thread.
-const FRAMES_AT_ONCE_MAX: usize = 64;
+const BATCH_FRAMES_MAX: usize = 64;
 /// How often the link monitors run.
-const CARE_INTERVAL: Duration = Duration::from_secs(1);
+const MONITOR_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Work that reads the disk or runs Automerge.
 enum Work {
     /// Process these frames, after any deferred snapshot that is due.
     Frames(VecDeque<Arrival>),
     /// Build probes and reminders for devices.
-    Inquiries(DueProbes),
+    Probes(DueProbes),
 }
 
 /// An observation with its queues and links.
 pub(super) struct ObservationTask<J> {
-    around: FormationContext<J>,
+    context: FormationContext<J>,
     app: AppId,
     observation: Observation<J>,
     links: Links,
@@ -53,19 +53,19 @@ pub(super) struct ObservationTask<J> {
 impl<J: Journal> ObservationTask<J> {
     /// Creates the task's state. Boxed, because the whole value moves between threads.
     pub(super) fn new(
-        around: FormationContext<J>,
+        context: FormationContext<J>,
         app: AppId,
         links: Links,
         arrivals: mpsc::Receiver<Arrival>,
     ) -> Box<Self> {
-        let proposer = around.proposer.clone();
+        let proposer = context.proposer.clone();
         let observation =
             Observation::new(proposer.org, app.clone(), proposer.journal, proposer.metrics);
         let (notify, notices) = mpsc::channel(NOTICES_MAX);
-        let mut rounds = interval(CARE_INTERVAL);
+        let mut rounds = interval(MONITOR_INTERVAL);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Box::new(Self {
-            around,
+            context,
             app,
             observation,
             links,
@@ -92,17 +92,17 @@ impl<J: Journal> ObservationTask<J> {
 
     /// Handles non-blocking work until work for a blocking thread is due. Returns `None` at shutdown.
     async fn wait_for_work(&mut self) -> Option<Work> {
-        let jobs = self.around.jobs.clone();
+        let jobs = self.context.jobs.clone();
         loop {
-            self.links.hand_out(&mut self.observation);
+            self.links.dispatch(&mut self.observation);
             let has_room = self.observation.has_room();
-            let rested = self.observation.rests_until().filter(|_| has_room);
+            let deferred_until = self.observation.deferred_until().filter(|_| has_room);
             // Notices have priority: they free the capacity that arrivals wait for, and the pipeline blocks
             // until they are received.
             tokio::select! {
                 biased;
-                () = self.around.shutdown.cancelled() => return None,
-                Some(notice) = self.notices.recv() => self.note(notice),
+                () = self.context.shutdown.cancelled() => return None,
+                Some(notice) = self.notices.recv() => self.handle_notice(notice),
                 permit = jobs.reserve(), if self.observation.has_items() => {
                     // A closed queue means that the organization is shutting down.
                     let permit = permit.ok()?;
@@ -111,11 +111,11 @@ impl<J: Journal> ObservationTask<J> {
                     }
                 }
                 _ = self.rounds.tick() => {
-                    if let Some(inquiries) = self.links.care(&mut self.observation) {
-                        return Some(Work::Inquiries(inquiries));
+                    if let Some(probes) = self.links.run_monitors(&mut self.observation) {
+                        return Some(Work::Probes(probes));
                     }
                 }
-                () = sleep_until(rested) => return Some(Work::Frames(VecDeque::new())),
+                () = sleep_until(deferred_until) => return Some(Work::Frames(VecDeque::new())),
                 Some(arrival) = next(&mut self.backlog, &mut self.arrivals), if has_room => {
                     let frames = self.gather(arrival);
                     if !frames.is_empty() {
@@ -129,27 +129,27 @@ impl<J: Journal> ObservationTask<J> {
     fn work(&mut self, work: Work) -> Result<(), ReadError> {
         match work {
             Work::Frames(mut frames) => {
-                keep_newest_states(&mut frames);
-                observe(&mut self.observation, &mut frames, &self.around.observer.metrics)?;
+                drop_superseded_snapshots(&mut frames);
+                observe(&mut self.observation, &mut frames, &self.context.observer.metrics)?;
                 frames.into_iter().rev().for_each(|left| self.backlog.push_front(left));
                 Ok(())
             }
-            Work::Inquiries(inquiries) => self.links.inquire(inquiries, &mut self.observation),
+            Work::Probes(probes) => self.links.send_probes(probes, &mut self.observation),
         }
     }
 
-    fn note(&mut self, notice: Notice) {
+    fn handle_notice(&mut self, notice: Notice) {
         match notice {
             Notice::Settled(ticket) => self.observation.committed(ticket),
             Notice::Failed(document, reason) => {
                 self.observation.failed(&document, &reason, Instant::now());
             }
             Notice::Diverged(document) => self.observation.diverged(&document),
-            Notice::Journalled { document, events, bytes } => {
-                if self.growth.note(&document, events, bytes) {
+            Notice::Journaled { document, events, bytes } => {
+                if self.growth.handle_notice(&document, events, bytes) {
                     // A full queue drops the request; the document is due again after further
                     // growth.
-                    drop(self.around.compactions.try_send((self.app.clone(), document)));
+                    drop(self.context.compactions.try_send((self.app.clone(), document)));
                 }
             }
         }
@@ -161,9 +161,9 @@ impl<J: Journal> ObservationTask<J> {
         let mut frames = VecDeque::new();
         while let Some(arrival) = next {
             match arrival {
-                Arrival::Connected { link, peer, ours, vigil } => {
-                    self.observation.connect(link, PublicKey(*ours.id.as_bytes()));
-                    self.links.add(link, peer, *ours, *vigil);
+                Arrival::Connected { link, peer, handle, monitor } => {
+                    self.observation.connect(link, PublicKey(*handle.id.as_bytes()));
+                    self.links.add(link, peer, *handle, *monitor);
                 }
                 Arrival::Closed { .. } if !frames.is_empty() => {
                     // Frames that the device sent before the link closed are handled first.
@@ -176,9 +176,9 @@ impl<J: Journal> ObservationTask<J> {
                 }
                 frame => frames.push_back(frame),
             }
-            if frames.len() >= FRAMES_AT_ONCE_MAX {
-                keep_newest_states(&mut frames);
-                if frames.len() >= FRAMES_AT_ONCE_MAX {
+            if frames.len() >= BATCH_FRAMES_MAX {
+                drop_superseded_snapshots(&mut frames);
+                if frames.len() >= BATCH_FRAMES_MAX {
                     break;
                 }
             }

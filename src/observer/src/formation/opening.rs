@@ -17,29 +17,29 @@ use super::context::FormationContext;
 use crate::journal::Journal;
 
 /// Initial backoff before retrying a formation that failed to open. Doubles with each attempt.
-const BEGIN_DELAY_MIN: Duration = Duration::from_millis(200);
+const OPEN_DELAY_MIN: Duration = Duration::from_millis(200);
 /// Maximum backoff before retrying a formation that failed to open.
-const BEGIN_DELAY_MAX: Duration = Duration::from_secs(5);
+const OPEN_DELAY_MAX: Duration = Duration::from_secs(5);
 /// The delays between attempts to open a formation.
-const BEGIN_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
-    .with_min_delay(BEGIN_DELAY_MIN)
-    .with_max_delay(BEGIN_DELAY_MAX)
+const OPEN_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(OPEN_DELAY_MIN)
+    .with_max_delay(OPEN_DELAY_MAX)
     .without_max_times();
 /// How long a restarting formation waits for its previous port.
-const PORT_PATIENCE: Duration = Duration::from_secs(10);
+const PORT_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Decrypts the genesis and binds the endpoint, retrying until both succeed. Logs each new error once.
 /// Returns `None` at shutdown.
-pub(super) async fn begin<J: Journal>(
-    around: &FormationContext<J>,
+pub(super) async fn open_with_retries<J: Journal>(
+    context: &FormationContext<J>,
     formation: &Formation,
 ) -> Option<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>)> {
-    let (org, app) = (&around.proposer.org, &formation.app_id);
-    let mut delays = BEGIN_BACKOFF.build();
+    let (org, app) = (&context.proposer.org, &formation.app_id);
+    let mut delays = OPEN_BACKOFF.build();
     let mut last_reason = None;
-    let gaps = around.proposer.metrics.gaps.of(org, app);
+    let gaps = context.proposer.metrics.gaps.of(org, app);
     loop {
-        match around.shutdown.run_until_cancelled(open(around, formation)).await? {
+        match context.shutdown.run_until_cancelled(open(context, formation)).await? {
             Ok(opened) => {
                 gaps.opened();
                 return Some(opened);
@@ -52,25 +52,25 @@ pub(super) async fn begin<J: Journal>(
                 }
             }
         }
-        let delay = delays.next().unwrap_or(BEGIN_DELAY_MAX);
-        around.shutdown.run_until_cancelled(sleep(delay)).await?;
+        let delay = delays.next().unwrap_or(OPEN_DELAY_MAX);
+        context.shutdown.run_until_cancelled(sleep(delay)).await?;
     }
 }
 
 async fn open<J: Journal>(
-    around: &FormationContext<J>,
+    context: &FormationContext<J>,
     formation: &Formation,
 ) -> Result<(MeshEndpoint, FormationKey, Zeroizing<Vec<u8>>), String> {
-    let (org, app) = (&around.proposer.org, &formation.app_id);
+    let (org, app) = (&context.proposer.org, &formation.app_id);
     let (key, secret) = {
-        let genesis = around.proposer.journal.genesis(org, app).await?;
+        let genesis = context.proposer.journal.genesis(org, app).await?;
         let key = FormationKey::from_secret(genesis.mesh_name(), &genesis.formation_secret());
         (key.map_err(|error| error.to_string())?, genesis.shared_key())
     };
-    let identity = identity::endpoint_secret(secret.as_slice(), &around.observer.node_name);
-    let endpoint = bind(around, formation, &identity).await.map_err(|error| chain(&error))?;
+    let identity = identity::endpoint_secret(secret.as_slice(), &context.observer.node_name);
+    let endpoint = bind(context, formation, &identity).await.map_err(|error| chain(&error))?;
     if let Some(address) = endpoint.local_addrs().first() {
-        around.observer.ports.note(org, app, address.port());
+        context.observer.ports.note(org, app, address.port());
     }
     Ok((endpoint, key, secret))
 }
@@ -78,29 +78,29 @@ async fn open<J: Journal>(
 /// Binds the endpoint to the formation's assigned port if ports are fixed. Otherwise prefers the port that
 /// it last used, and falls back to any port.
 async fn bind<J: Journal>(
-    around: &FormationContext<J>,
+    context: &FormationContext<J>,
     formation: &Formation,
     identity: &SecretKey,
 ) -> Result<MeshEndpoint, BindError> {
-    let bind = around.observer.service.mesh_addresses().bind;
+    let bind = context.observer.service.mesh_addresses().bind;
     let at = |port| MeshEndpoint::bind(identity.clone(), SocketAddr::new(bind.ip(), port));
-    let fixed = around.observer.service.mesh_addresses().port(formation.mesh_slot);
+    let fixed = context.observer.service.mesh_addresses().port(formation.mesh_slot);
     let known =
-        fixed.or_else(|| around.observer.ports.last(&around.proposer.org, &formation.app_id));
+        fixed.or_else(|| context.observer.ports.last(&context.proposer.org, &formation.app_id));
     if let Some(port) = known {
-        let began = Instant::now();
+        let started = Instant::now();
         // A closed endpoint holds its port until its connections have finished closing or timed
         // out.
         loop {
             match at(port).await {
                 Ok(endpoint) => return Ok(endpoint),
-                Err(error) if began.elapsed() >= PORT_PATIENCE => {
+                Err(error) if started.elapsed() >= PORT_WAIT_TIMEOUT => {
                     if fixed.is_some() {
                         return Err(error);
                     }
                     break;
                 }
-                Err(_) => sleep(BEGIN_DELAY_MIN).await,
+                Err(_) => sleep(OPEN_DELAY_MIN).await,
             }
         }
     }

@@ -45,7 +45,7 @@ impl AdmissionStatus {
 
 /// Checks a key against a formation's committed certificates, at the given cluster version and time
 /// (Unix ms).
-pub(crate) fn judge(
+pub(crate) fn check(
     reader: &dyn Reader,
     (org, app): (&OrgId, &AppId),
     own: &PublicKey,
@@ -65,7 +65,7 @@ pub(crate) fn judge(
         None => None,
     };
     let certificate = certificate.filter(|certificate| certificate.subject == *key);
-    let lacking = match certificate {
+    let status_without_certificate = match certificate {
         Some(certificate) if certificate.is_valid_at(now_ms) => {
             return Ok(AdmissionStatus::Admitted);
         }
@@ -74,12 +74,16 @@ pub(crate) fn judge(
     };
     let settings = query::formation(reader, org, app)?.map(|found| found.enrollment_settings());
     let access = settings.and_then(|settings| settings.mesh_access);
-    let is_needed = match access {
+    let is_required = match access {
         // Older cluster versions admit by the formation secret alone.
         None if version < ACCESS_FROM => false,
         Some(MeshAccess::Secret) => false,
         Some(MeshAccess::Certified) => true,
-        Some(MeshAccess::Automatic) | None if lacking == AdmissionStatus::Expired => true,
+        Some(MeshAccess::Automatic) | None
+            if status_without_certificate == AdmissionStatus::Expired =>
+        {
+            true
+        }
         // Another device's enrollment must not cut off a device that works, and may be unable to enroll.
         Some(MeshAccess::Automatic) | None => {
             let peer = query::peer(reader, org, app, &key.to_string())?;
@@ -88,8 +92,8 @@ pub(crate) fn judge(
             !was_admitted && has_certified(reader, org, app, own)?
         }
     };
-    Ok(match lacking {
-        _ if is_needed => lacking,
+    Ok(match status_without_certificate {
+        _ if is_required => status_without_certificate,
         AdmissionStatus::Uncertified => AdmissionStatus::AdmittedUncertified,
         _ => AdmissionStatus::Admitted,
     })

@@ -95,7 +95,7 @@ async fn compact<J: Journal>(
     } else {
         let staged =
             proposer.stage(app, document, &saved).await.map_err(|error| error.to_string())?;
-        let (id, parts) = staged.map_err(|refusal| refusal.detail)?;
+        let (id, parts) = staged.map_err(|rejection| rejection.detail)?;
         SavedForm::Staged { id, parts }
     };
     let command = Command::CompactDocument(CompactDocument {
@@ -107,7 +107,7 @@ async fn compact<J: Journal>(
         saved,
     });
     match proposer.propose(&command).await.map_err(|error| error.to_string())? {
-        Outcome::Refused(refusal) => Err(refusal.detail),
+        Outcome::Refused(rejection) => Err(rejection.detail),
         _ => Ok(()),
     }
 }

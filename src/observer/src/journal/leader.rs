@@ -17,7 +17,7 @@ use crate::document::stored::StoredDocument;
 
 /// Maximum number of revoked keys per formation that are announced to devices. Each is a document in the
 /// mesh. Beyond this limit, a new formation should be created.
-const REVOCATIONS_TOLD_MAX: usize = 10_000;
+const ANNOUNCED_REVOCATIONS_MAX: usize = 10_000;
 
 /// The leader's journal. Proposes commands as a leader task and reads the locally applied state, which
 /// includes every successful proposal.
@@ -57,7 +57,8 @@ impl Journal for LeaderJournal {
         let mut holder = head.holder;
         // A document from before cluster version 8 has the sender in its change index.
         if let (None, Some(newest)) = (holder, head.heads.first()) {
-            holder = query::arrival(&view, (org, app), document, newest)?.map(|came| came.sender);
+            holder =
+                query::arrival(&view, (org, app), document, newest)?.map(|arrival| arrival.sender);
         }
         let agreed = || Divergence { holders: Vec::from_iter(holder), alternatives: Vec::new() };
         Ok(Some(StoredDocument {
@@ -123,11 +124,11 @@ impl Journal for LeaderJournal {
         Ok(row.is_some())
     }
 
-    fn remembered_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError> {
+    fn stored_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError> {
         query::peers(&self.work.handle.local_view(), org, app)
     }
 
-    fn standing(
+    fn admission_status(
         &self,
         org: &OrgId,
         app: &AppId,
@@ -135,7 +136,7 @@ impl Journal for LeaderJournal {
         key: &PublicKey,
         is_connected: bool,
     ) -> Result<AdmissionStatus, ReadError> {
-        admission_status::judge(
+        admission_status::check(
             &self.work.handle.local_view(),
             (org, app),
             own,
@@ -157,29 +158,30 @@ impl Journal for LeaderJournal {
             return Ok(None);
         }
         let view = self.work.handle.local_view();
-        Ok(Some((newest, query::revocations(&view, org, app, None, REVOCATIONS_TOLD_MAX)?)))
+        Ok(Some((newest, query::revocations(&view, org, app, None, ANNOUNCED_REVOCATIONS_MAX)?)))
     }
 
     async fn genesis(&self, org: &OrgId, app: &AppId) -> Result<Genesis, String> {
-        let (settings, formation, sealed) = {
+        let (settings, formation, encrypted) = {
             let view = self.work.handle.local_view();
             let settings = query::settings(&view).map_err(|error| error.to_string())?;
             let formation = query::formation(&view, org, app).map_err(|error| error.to_string())?;
-            let sealed = query::genesis(&view, org, app).map_err(|error| error.to_string())?;
-            (settings, formation, sealed)
+            let encrypted = query::genesis(&view, org, app).map_err(|error| error.to_string())?;
+            (settings, formation, encrypted)
         };
         let settings = settings.ok_or("the cluster has no settings yet")?;
         let formation = formation.ok_or("the formation was deleted")?;
-        let sealed = sealed.ok_or("the formation has no genesis")?;
+        let encrypted = encrypted.ok_or("the formation has no genesis")?;
         let binding = Binding {
             seal_domain: settings.seal_domain,
             org: org.as_str(),
             kind: SecretKind::Genesis,
             record: app.as_str(),
-            version: sealed.record_version,
+            version: encrypted.record_version,
         };
         let keyring = &self.work.keyring;
-        let opened = keyring.open_genesis(&binding, &sealed.envelope, &formation.mesh_id).await;
-        opened.map_err(|error| error.to_string())
+        let decrypted =
+            keyring.open_genesis(&binding, &encrypted.envelope, &formation.mesh_id).await;
+        decrypted.map_err(|error| error.to_string())
     }
 }

@@ -88,10 +88,10 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
     fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError>;
 
     /// Returns the formation's previously seen devices.
-    fn remembered_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError>;
+    fn stored_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError>;
 
     /// Checks a device's key against the formation's certificates. `own` is the gateway's key.
-    fn standing(
+    fn admission_status(
         &self,
         org: &OrgId,
         app: &AppId,

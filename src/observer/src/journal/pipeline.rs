@@ -70,7 +70,7 @@ pub(crate) enum Notice {
     /// The document's events depend on a change that isn't committed.
     Diverged(DocumentKey),
     /// Events of the document were journaled, so the document may be due for compaction.
-    Journalled {
+    Journaled {
         /// The document that grew.
         document: DocumentKey,
         /// The number of events that were journaled.
@@ -146,22 +146,22 @@ impl<J: Journal> Pipeline<J> {
     /// Journals a group and notifies its formations.
     async fn settle(&self, jobs: Vec<Job>) -> Result<(), RestartRequired> {
         let items: Vec<&Item> = jobs.iter().map(|job| &job.item).collect();
-        let together = self.append(&items).await?;
+        let group_result = self.append(&items).await?;
         for (at, job) in jobs.iter().enumerate() {
-            let verdict = match &together {
+            let result = match &group_result {
                 // The rejection doesn't identify the offending document, so each item is proposed alone.
                 Err(_) if jobs.len() > 1 => self.append(&[&job.item]).await?,
-                verdict => verdict.clone(),
+                result => result.clone(),
             };
-            self.update_gaps(&job.item, verdict.as_ref().err());
+            self.update_gaps(&job.item, result.as_ref().err());
             let document = job.item.document.clone();
-            let notice = match verdict {
-                Ok(()) => Notice::Journalled {
+            let notice = match result {
+                Ok(()) => Notice::Journaled {
                     document,
                     events: job.item.events.len(),
                     bytes: job.item.bytes,
                 },
-                Err(refusal) if refusal.code == code::MISSING_ANCESTOR => {
+                Err(rejection) if rejection.code == code::MISSING_ANCESTOR => {
                     Notice::Diverged(document)
                 }
                 Err(Refusal { code, detail, .. }) => {
@@ -171,7 +171,7 @@ impl<J: Journal> Pipeline<J> {
             notify(job, notice).await;
             // A formation needs only one notice per command, with its newest ticket.
             let later = jobs[at + 1..].iter().any(|later| later.item.app == job.item.app);
-            if together.is_err() || !later {
+            if group_result.is_err() || !later {
                 notify(job, Notice::Settled(job.item.ticket)).await;
             }
         }
@@ -179,13 +179,13 @@ impl<J: Journal> Pipeline<J> {
     }
 
     /// Records the gap that a rejected item leaves, or clears the gap that an accepted one fills.
-    fn update_gaps(&self, item: &Item, refusal: Option<&Refusal>) {
+    fn update_gaps(&self, item: &Item, rejection: Option<&Refusal>) {
         let gaps = self.proposer.metrics.gaps.of(&self.proposer.org, &item.app);
         let document = item.document.as_str();
-        let Some(refusal) = refusal else {
+        let Some(rejection) = rejection else {
             return gaps.clear_document(document, |reason, _| reason == GapReason::DocumentQuota);
         };
-        let reason = match &*refusal.code {
+        let reason = match &*rejection.code {
             // The links are reopened, and the devices resend the document.
             code::MISSING_ANCESTOR => return,
             code::DOCUMENT_QUOTA_EXCEEDED => GapReason::DocumentQuota,
@@ -193,23 +193,23 @@ impl<J: Journal> Pipeline<J> {
         };
         // Every device of a mesh offers the same document, which is still only one gap.
         if !gaps.has(reason, document) {
-            gaps.record(reason, Some(document), item.sender, &refusal.detail);
+            gaps.record(reason, Some(document), item.sender, &rejection.detail);
         }
     }
 
     /// Proposes items as one command, retrying while the cluster can't accept it.
     async fn append(&self, items: &[&Item]) -> Result<Result<(), Refusal>, RestartRequired> {
         let mut batches: Vec<DocumentBatch> = Vec::new();
-        let names_senders = self.proposer.journal.version() >= IDENTITY_FROM;
+        let includes_senders = self.proposer.journal.version() >= IDENTITY_FROM;
         for item in items {
             let mut events = Vec::with_capacity(item.events.len());
             for event in &item.events {
                 match self.sequenced(item, event).await? {
                     Ok(event) => events.push(event),
-                    Err(refusal) => return Ok(Err(refusal)),
+                    Err(rejection) => return Ok(Err(rejection)),
                 }
             }
-            let sender = item.sender.filter(|_| names_senders);
+            let sender = item.sender.filter(|_| includes_senders);
             match batches.last_mut() {
                 Some(last)
                     if last.app_id == item.app
@@ -234,8 +234,8 @@ impl<J: Journal> Pipeline<J> {
             rows: RowForm::Shared,
         });
         // Combined, the items may be too large to ever fit in a small quota.
-        match self.proposer.propose_or_yield(&command, items.len() > 1).await? {
-            Outcome::Refused(refusal) => Ok(Err(refusal)),
+        match self.proposer.propose_with_retries(&command, items.len() > 1).await? {
+            Outcome::Refused(rejection) => Ok(Err(rejection)),
             Outcome::Appended { known, .. } => {
                 let known = u64::from(known);
                 let metrics = &self.proposer.metrics;

@@ -80,8 +80,8 @@ impl<J: Journal> Proposer<J> {
                 part: parts,
                 bytes: chunk.to_vec(),
             });
-            if let Outcome::Refused(refusal) = self.propose(&command).await? {
-                return Ok(Err(refusal));
+            if let Outcome::Refused(rejection) = self.propose(&command).await? {
+                return Ok(Err(rejection));
             }
             parts += 1;
         }
@@ -93,18 +93,18 @@ impl<J: Journal> Proposer<J> {
     /// # Errors
     /// See [`RestartRequired`].
     pub(crate) async fn propose(&self, command: &Command) -> Result<Outcome, RestartRequired> {
-        self.propose_or_yield(command, false).await
+        self.propose_with_retries(command, false).await
     }
 
-    /// Like [`Proposer::propose`], but if `is_divisible` is set, returns a journal-full rejection instead of
+    /// Like [`Proposer::propose`], but if `can_split` is set, returns a journal-full rejection instead of
     /// retrying.
     ///
     /// # Errors
     /// See [`RestartRequired`].
-    pub(crate) async fn propose_or_yield(
+    pub(crate) async fn propose_with_retries(
         &self,
         command: &Command,
-        is_divisible: bool,
+        can_split: bool,
     ) -> Result<Outcome, RestartRequired> {
         let mut delays = RETRY_BACKOFF.build();
         let mut stall = None;
@@ -113,18 +113,18 @@ impl<J: Journal> Proposer<J> {
         };
         loop {
             match self.journal.propose(command.clone()).await {
-                Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Fenced => {
-                    return Err(RestartRequired(refusal.detail));
+                Ok(Outcome::Refused(rejection)) if rejection.kind == RefusalKind::Fenced => {
+                    return Err(RestartRequired(rejection.detail));
                 }
-                Ok(Outcome::Refused(refusal))
-                    if is_divisible && refusal.code == code::JOURNAL_FULL =>
+                Ok(Outcome::Refused(rejection))
+                    if can_split && rejection.code == code::JOURNAL_FULL =>
                 {
-                    return Ok(refusal.into());
+                    return Ok(rejection.into());
                 }
-                Ok(Outcome::Refused(refusal)) if refusal.code == code::JOURNAL_FULL => {
-                    report_stall(&refusal.detail);
+                Ok(Outcome::Refused(rejection)) if rejection.code == code::JOURNAL_FULL => {
+                    report_stall(&rejection.detail);
                 }
-                Ok(Outcome::Refused(refusal)) if refusal.kind == RefusalKind::Unavailable => {}
+                Ok(Outcome::Refused(rejection)) if rejection.kind == RefusalKind::Unavailable => {}
                 Ok(outcome) => return Ok(outcome),
                 Err(ProposeError::NoSpace(_)) => report_stall("the cluster is out of disk space"),
                 Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {}

@@ -18,15 +18,15 @@ use super::peer_errors::FormationPeerErrors;
 use crate::journal::Journal;
 use crate::journal::admission_status::AdmissionStatus;
 
-type Judge = dyn Fn(PublicKey, bool) -> Result<AdmissionStatus, ReadError> + Send + Sync;
+type CheckFn = dyn Fn(PublicKey, bool) -> Result<AdmissionStatus, ReadError> + Send + Sync;
 
 /// Decides which devices may connect to one formation. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Access {
-    judge: Arc<Judge>,
-    troubles: FormationPeerErrors,
+    check: Arc<CheckFn>,
+    peer_errors: FormationPeerErrors,
     service: Service,
-    place: (OrgId, AppId),
+    formation_id: (OrgId, AppId),
 }
 
 impl Access {
@@ -34,65 +34,67 @@ impl Access {
     pub(crate) fn new<J: Journal>(
         journal: J,
         service: Service,
-        troubles: FormationPeerErrors,
-        place: (OrgId, AppId),
+        peer_errors: FormationPeerErrors,
+        formation_id: (OrgId, AppId),
         own: EndpointId,
     ) -> Self {
-        let (org, app) = place.clone();
+        let (org, app) = formation_id.clone();
         let own = PublicKey(*own.as_bytes());
-        let judge = Arc::new(move |key, is_connected| {
-            journal.standing(&org, &app, &own, &key, is_connected)
+        let check = Arc::new(move |key, is_connected| {
+            journal.admission_status(&org, &app, &own, &key, is_connected)
         });
-        Self { judge, troubles, service, place }
+        Self { check, peer_errors, service, formation_id }
     }
 
     /// Returns whether a device may connect, and reports a rejection. Denies access if the state can't be read.
     pub(crate) async fn admits(&self, peer: EndpointId, address: Option<SocketAddr>) -> bool {
-        let standing = match self.standings(vec![peer], false).await {
-            Ok(standings) => standings.first().map(|(_, standing)| *standing),
+        let admission_status = match self.admission_statuses(vec![peer], false).await {
+            Ok(admission_statuses) => {
+                admission_statuses.first().map(|(_, admission_status)| *admission_status)
+            }
             Err(error) => {
                 tracing::error!(%peer, error, "failed to read the device's admission status; denying access");
                 None
             }
         };
-        if let Some(standing) = standing {
-            self.tell(peer, standing, address);
+        if let Some(admission_status) = admission_status {
+            self.report_rejection(peer, admission_status, address);
         }
-        standing.is_some_and(AdmissionStatus::is_admitted)
+        admission_status.is_some_and(AdmissionStatus::is_admitted)
     }
 
     /// Checks several devices on a blocking thread. `are_connected` is set if they already have a link.
     ///
     /// # Errors
     /// The state can't be read.
-    pub(crate) async fn standings(
+    pub(crate) async fn admission_statuses(
         &self,
         peers: Vec<EndpointId>,
         are_connected: bool,
     ) -> Result<Vec<(EndpointId, AdmissionStatus)>, String> {
-        let judge = self.judge.clone();
-        let judged = tokio::task::spawn_blocking(move || {
-            let judged = peers
+        let check = self.check.clone();
+        let statuses = tokio::task::spawn_blocking(move || {
+            let statuses = peers
                 .into_iter()
-                .map(|peer| Ok((peer, judge(PublicKey(*peer.as_bytes()), are_connected)?)));
-            judged.collect::<Result<Vec<_>, ReadError>>()
+                .map(|peer| Ok((peer, check(PublicKey(*peer.as_bytes()), are_connected)?)));
+            statuses.collect::<Result<Vec<_>, ReadError>>()
         });
-        let judged = judged.await.map_err(|error| error.to_string())?;
-        judged.map_err(|error| error.to_string())
+        let statuses = statuses.await.map_err(|error| error.to_string())?;
+        statuses.map_err(|error| error.to_string())
     }
 
     /// Reports a rejected device in this gateway's health status and in the audit log.
-    pub(crate) fn tell(
+    pub(crate) fn report_rejection(
         &self,
         peer: EndpointId,
-        standing: AdmissionStatus,
+        admission_status: AdmissionStatus,
         address: Option<SocketAddr>,
     ) {
-        let Some(advice) = standing.advice() else { return };
-        self.troubles.refused(peer, advice);
-        let (org, app) = &self.place;
+        let Some(advice) = admission_status.advice() else { return };
+        self.peer_errors.record_rejected(peer, advice);
+        let (org, app) = &self.formation_id;
         let source = address.map_or_else(String::new, |from| from.ip().to_canonical().to_string());
-        let (code, detail) = match standing {
+        let (code, detail) = match admission_status {
             AdmissionStatus::Revoked => ("key_revoked", "the device's certificate is revoked"),
             AdmissionStatus::Expired => {
                 ("certificate_expired", "the device's certificate has expired")
@@ -100,8 +102,8 @@ impl Access {
             _ => ("certificate_required", "the device has no certificate"),
         };
         // Excluding a revoked device is intended, so its content isn't missing.
-        if standing != AdmissionStatus::Revoked {
-            self.troubles.excluded(peer, detail, advice);
+        if admission_status != AdmissionStatus::Revoked {
+            self.peer_errors.record_excluded(peer, detail, advice);
         }
         let target = format!("mesh link {org}/{app}");
         self.service.refusals().count(&source, &Caller::Anonymous, target, code.to_owned());

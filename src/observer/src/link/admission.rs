@@ -45,7 +45,7 @@ impl Enroll for EnrollmentHandler {
         async move {
             let source = source(from);
             let decided = self.decide(&request, &source).await;
-            let decision = decided.unwrap_or_else(|error| self.refusal(&error, &source));
+            let decision = decided.unwrap_or_else(|error| self.rejection(&error, &source));
             EnrollmentResponse { decision, timestamp_ms: request.application().timestamp_ms }
         }
         .boxed()
@@ -112,7 +112,7 @@ impl EnrollmentHandler {
 
     /// Converts an error to the response for the device. Devices stop retrying after a denial, so a transient
     /// error is returned as pending.
-    fn refusal(&self, error: &Error, source: &str) -> Decision {
+    fn rejection(&self, error: &Error, source: &str) -> Decision {
         let reason = error.detail.clone();
         match error.kind {
             Kind::Internal | Kind::UnknownOutcome => {

@@ -38,11 +38,16 @@ const CLOSE_CODE: u32 = 0;
 /// An event on a link, passed to the formation. A frame's permit reserves its memory.
 pub(crate) enum Arrival {
     /// A new link is authenticated and ready.
-    Connected { link: LinkId, peer: ConnectedPeer, ours: Box<LinkHandle>, vigil: Box<LinkMonitor> },
+    Connected {
+        link: LinkId,
+        peer: ConnectedPeer,
+        handle: Box<LinkHandle>,
+        monitor: Box<LinkMonitor>,
+    },
     /// A frame arrived. `is_listed` is set if the frame was part of a batch.
-    Frame { link: LinkId, frame: Frame, is_listed: bool, share: OwnedSemaphorePermit },
+    Frame { link: LinkId, frame: Frame, is_listed: bool, permit: OwnedSemaphorePermit },
     /// The remaining document messages of a partly processed frame.
-    Begun { link: LinkId, said: VecDeque<DocumentMessage>, share: OwnedSemaphorePermit },
+    Partial { link: LinkId, messages: VecDeque<DocumentMessage>, permit: OwnedSemaphorePermit },
     /// Received bytes could not be decoded as a frame.
     Malformed { link: LinkId, reason: String },
     /// The link has closed.
@@ -54,18 +59,18 @@ pub(crate) enum Arrival {
 pub(crate) struct LinkHandle {
     pub(crate) outbox: Outbox,
     pub(crate) close: Closer,
-    pub(crate) pulse: ActivityTracker,
+    pub(crate) tracker: ActivityTracker,
     /// The endpoint ID of the remote device.
     pub(crate) id: EndpointId,
     pub(crate) address: Option<SocketAddr>,
-    pub(crate) began: Instant,
+    pub(crate) started: Instant,
 }
 
 impl LinkHandle {
     /// Returns the link's key, address and timestamps, for duplicate key detection.
-    pub(crate) fn shows(&self) -> KeyUsage {
-        let heard = self.pulse.heard();
-        KeyUsage { key: self.id, address: self.address, began: self.began, heard }
+    pub(crate) fn key_usage(&self) -> KeyUsage {
+        let last_received = self.tracker.last_received();
+        KeyUsage { key: self.id, address: self.address, started: self.started, last_received }
     }
 }
 
@@ -73,26 +78,26 @@ impl LinkHandle {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum CloseReason {
     /// The device sent malformed frames, or a replica diverged from the committed state.
-    Confused,
+    SyncError,
     /// The device didn't respond.
-    Unanswered,
+    Unresponsive,
     /// Nothing was ever received from the device.
-    Unheard,
+    Silent,
     /// The device is no longer admitted.
-    Refused,
+    Rejected,
 }
 
 /// Closes a link from the formation's side. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Closer {
     token: CancellationToken,
-    why: Arc<OnceLock<CloseReason>>,
+    reason: Arc<OnceLock<CloseReason>>,
 }
 
 impl Closer {
     /// Closes the link. Only the first reason is kept.
-    pub(crate) fn close(&self, why: CloseReason) {
-        self.why.get_or_init(|| why);
+    pub(crate) fn close(&self, reason: CloseReason) {
+        self.reason.get_or_init(|| reason);
         self.token.cancel();
     }
 }
@@ -100,7 +105,7 @@ impl Closer {
 /// A link's activity, as recorded by the link's reading task. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct ActivityTracker {
-    began: Instant,
+    started: Instant,
     inner: Arc<ActivityCounters>,
     sender: LinkSender,
 }
@@ -108,51 +113,56 @@ pub(crate) struct ActivityTracker {
 #[derive(Default)]
 struct ActivityCounters {
     /// Time of the last received frame, in ms since the link opened, plus one. 0 means never.
-    heard: AtomicU64,
+    last_received: AtomicU64,
     /// The number of frames that the device sent individually, outside of a list.
     frames: AtomicU64,
     /// Whether a received frame is waiting for the formation.
-    waits: AtomicBool,
-    census: DocumentCounter,
+    is_blocked: AtomicBool,
+    documents: DocumentCounter,
 }
 
 impl ActivityTracker {
     fn new(sender: LinkSender) -> Self {
-        Self { began: Instant::now(), inner: Arc::default(), sender }
+        Self { started: Instant::now(), inner: Arc::default(), sender }
     }
 
-    fn beat(&self) {
-        let elapsed = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX - 1);
-        self.inner.heard.store(elapsed + 1, Ordering::Relaxed);
+    fn record_activity(&self) {
+        let elapsed = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX - 1);
+        self.inner.last_received.store(elapsed + 1, Ordering::Relaxed);
     }
 
     /// Returns the link's current activity for the link monitor.
-    pub(crate) fn signs(&self, left_out: bool, owes: bool, answers: u64) -> LinkActivity {
-        if self.inner.waits.load(Ordering::Relaxed) {
+    pub(crate) fn activity(
+        &self,
+        has_dropped_replies: bool,
+        has_outstanding_changes: bool,
+        replies: u64,
+    ) -> LinkActivity {
+        if self.inner.is_blocked.load(Ordering::Relaxed) {
             // The gateway doesn't read while it is busy, so that time doesn't count as device inactivity.
-            self.beat();
+            self.record_activity();
         }
         LinkActivity {
-            heard: self.heard(),
+            last_received: self.last_received(),
             listed: self.sender.entries_announced(),
-            named: self.inner.census.count() + self.entries_left(),
+            distinct_documents: self.inner.documents.count() + self.entries_left(),
             frames: self.inner.frames.load(Ordering::Relaxed),
-            left_out,
-            owes,
-            works: self.sender.is_worked_on(),
-            answers,
+            has_dropped_replies,
+            has_outstanding_changes,
+            is_processing: self.sender.is_worked_on(),
+            replies,
         }
     }
 
     /// Records that a full sync was requested, which resets the device's document count.
     pub(crate) fn expect_list(&self) {
-        self.inner.census.restart();
+        self.inner.documents.restart();
     }
 
     /// Returns when the device last sent anything.
-    fn heard(&self) -> Option<Instant> {
-        let elapsed_ms = self.inner.heard.load(Ordering::Relaxed).checked_sub(1)?;
-        Some(self.began + Duration::from_millis(elapsed_ms))
+    fn last_received(&self) -> Option<Instant> {
+        let elapsed_ms = self.inner.last_received.load(Ordering::Relaxed).checked_sub(1)?;
+        Some(self.started + Duration::from_millis(elapsed_ms))
     }
 
     /// Returns the number of documents that the device has listed and that haven't been processed yet.
@@ -182,16 +192,16 @@ impl LinkServer {
     }
 
     /// Records that devices may still hold connections to the previous leader.
-    pub(crate) fn note_failover(&mut self) {
+    pub(crate) fn record_failover(&mut self) {
         self.failover = Some(Instant::now());
     }
 
     /// Serves a link until it closes or `shutdown` is canceled. Returns the reason if the formation closed it.
-    /// `renews` is set if a link that never receives anything should be reconnected.
+    /// `reconnects_if_silent` is set if a link that never receives anything should be reconnected.
     pub(crate) async fn serve(
         &self,
         link: Link,
-        renews: bool,
+        reconnects_if_silent: bool,
         shutdown: &CancellationToken,
     ) -> Option<CloseReason> {
         let number = self.next_link.fetch_add(1, Ordering::Relaxed);
@@ -203,56 +213,62 @@ impl LinkServer {
             documents_behind: 0,
         };
         let sender = link.sender();
-        let (outbox, pulse) = (Outbox::default(), ActivityTracker::new(sender.clone()));
-        let close = Closer { token: shutdown.child_token(), why: Arc::default() };
+        let (outbox, tracker) = (Outbox::default(), ActivityTracker::new(sender.clone()));
+        let close = Closer { token: shutdown.child_token(), reason: Arc::default() };
         // Devices that use peat-protocol don't lose track of connections, and they offer a document to all
         // their peers whenever any peer requests it.
-        let questions = link.dialect() != Dialect::Named;
-        let vigil =
-            Box::new(LinkMonitor::new(Instant::now(), questions, renews).after(self.failover));
-        let ours = Box::new(LinkHandle {
+        let probes_enabled = link.dialect() != Dialect::Named;
+        let monitor = Box::new(
+            LinkMonitor::new(Instant::now(), probes_enabled, reconnects_if_silent)
+                .with_failover(self.failover),
+        );
+        let handle = Box::new(LinkHandle {
             outbox: outbox.clone(),
             close: close.clone(),
-            pulse: pulse.clone(),
+            tracker: tracker.clone(),
             id: link.peer_id(),
             address: link.remote_address(),
-            began: Instant::now(),
+            started: Instant::now(),
         });
-        if self.arrivals.send(Arrival::Connected { link: number, peer, ours, vigil }).await.is_err()
+        if self
+            .arrivals
+            .send(Arrival::Connected { link: number, peer, handle, monitor })
+            .await
+            .is_err()
         {
             return None;
         }
         tokio::select! {
             () = close.token.cancelled() => {}
-            () = self.read(number, link, &pulse) => {}
+            () = self.read(number, link, &tracker) => {}
             error = write(&sender, &outbox) => {
                 tracing::debug!(%error, "failed to write to device link");
             }
         }
-        match close.why.get() {
-            Some(CloseReason::Refused) => refuse(&sender),
+        match close.reason.get() {
+            Some(CloseReason::Rejected) => reject_link(&sender),
             _ => sender.close(CLOSE_CODE, ""),
         }
         // Sending fails only if the formation has already stopped.
-        let told = self.arrivals.send(Arrival::Closed { link: number }).await;
-        drop(told);
-        close.why.get().copied()
+        let sent = self.arrivals.send(Arrival::Closed { link: number }).await;
+        drop(sent);
+        close.reason.get().copied()
     }
 
-    async fn read(&self, number: LinkId, mut link: Link, pulse: &ActivityTracker) {
+    async fn read(&self, number: LinkId, mut link: Link, tracker: &ActivityTracker) {
         while let Some(event) = link.recv().await {
-            pulse.inner.waits.store(true, Ordering::Relaxed);
+            tracker.inner.is_blocked.store(true, Ordering::Relaxed);
             let is_listed = matches!(event, LinkEvent::Listed(_));
             let arrival = match event {
                 LinkEvent::Frame(frame) | LinkEvent::Listed(frame) => {
-                    pulse.inner.frames.fetch_add(u64::from(!is_listed), Ordering::Relaxed);
-                    pulse.inner.census.note(&frame.key);
+                    tracker.inner.frames.fetch_add(u64::from(!is_listed), Ordering::Relaxed);
+                    tracker.inner.documents.note(&frame.key);
                     let permits = (frame.payload.len() / PERMIT_BYTES + 1)
                         .min(IN_FLIGHT_BYTES_MAX / PERMIT_BYTES)
                         as u32;
-                    let share = Arc::clone(&self.in_flight).acquire_many_owned(permits).await;
-                    let Ok(share) = share else { return };
-                    Arrival::Frame { link: number, frame, is_listed, share }
+                    let permit = Arc::clone(&self.in_flight).acquire_many_owned(permits).await;
+                    let Ok(permit) = permit else { return };
+                    Arrival::Frame { link: number, frame, is_listed, permit }
                 }
                 LinkEvent::Malformed(error) => {
                     Arrival::Malformed { link: number, reason: error.to_string() }
@@ -261,14 +277,14 @@ impl LinkServer {
             if self.arrivals.send(arrival).await.is_err() {
                 return;
             }
-            pulse.beat();
-            pulse.inner.waits.store(false, Ordering::Relaxed);
+            tracker.record_activity();
+            tracker.inner.is_blocked.store(false, Ordering::Relaxed);
         }
     }
 }
 
 /// Closes the link of a rejected device, with the close code that the mesh protocol defines for it.
-pub(crate) fn refuse(sender: &LinkSender) {
+pub(crate) fn reject_link(sender: &LinkSender) {
     sender.close(CLOSE_CERTIFICATE_REQUIRED, "certificate required");
 }
 

@@ -22,7 +22,7 @@ use tokio::time::sleep;
 
 /// Time allowed for a certificate to propagate through the mesh before another rejection triggers a new
 /// check.
-const SPREADING: Duration = Duration::from_secs(30);
+const PROPAGATION_TIME: Duration = Duration::from_secs(30);
 /// Delay before retrying after the certificate could not be issued.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
@@ -30,17 +30,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct OwnCertificate {
     announcement: watch::Sender<Option<Frame>>,
-    demanded: Arc<Notify>,
+    issuance_requested: Arc<Notify>,
 }
 
 impl OwnCertificate {
     pub(crate) fn new() -> Self {
-        Self { announcement: watch::Sender::new(None), demanded: Arc::default() }
+        Self { announcement: watch::Sender::new(None), issuance_requested: Arc::default() }
     }
 
     /// Records that a device rejected the gateway because it has no certificate.
-    pub(crate) fn is_demanded(&self) {
-        self.demanded.notify_one();
+    pub(crate) fn request_issuance(&self) {
+        self.issuance_requested.notify_one();
     }
 
     /// Subscribes to the frame that announces the certificate to devices.
@@ -49,7 +49,7 @@ impl OwnCertificate {
     }
 
     /// Looks up the certificate for `key`, and issues one when a device requires it. Runs until dropped.
-    pub(crate) async fn keep(
+    pub(crate) async fn maintain(
         self,
         service: Service,
         (org, app): (OrgId, AppId),
@@ -63,11 +63,11 @@ impl OwnCertificate {
             Err(error) => tracing::debug!(%error, "failed to look up the gateway's certificate"),
         }
         loop {
-            self.demanded.notified().await;
+            self.issuance_requested.notified().await;
             match service.certify_itself(org, app, key, actor.clone()).await {
                 Ok(certificate) => {
                     self.announce(&certificate);
-                    sleep(SPREADING).await;
+                    sleep(PROPAGATION_TIME).await;
                 }
                 Err(error) => {
                     tracing::warn!(

@@ -28,7 +28,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
-use super::connection::{CloseReason, LinkServer, refuse};
+use super::connection::{CloseReason, LinkServer, reject_link};
 use super::credentials::OwnCertificate;
 use super::peer_errors::FormationPeerErrors;
 
@@ -43,12 +43,12 @@ const REDIAL_BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .without_max_times();
 /// Delay between closing a link and redialing the device. Without it, the device may mistake the new
 /// connection for the closed one.
-const FAREWELL: Duration = Duration::from_millis(500);
+const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 /// Timeout for resolving a device's hostname.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of devices that are reported for connecting without authenticating. Bounded because
 /// anyone can connect.
-const SILENT_NAMED_MAX: usize = 64;
+const SILENT_REPORTED_MAX: usize = 64;
 
 /// A device to dial.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -71,16 +71,16 @@ pub(crate) type Targets = BTreeMap<EndpointId, Target>;
 /// incoming connections.
 pub(crate) fn targets(
     static_peers: &[String],
-    remembered: &[Peer],
+    stored_peers: &[Peer],
     secret: &[u8],
     own: EndpointId,
 ) -> (Targets, Vec<String>) {
     let mut found = Targets::new();
-    let mut nameless = Vec::new();
+    let mut unnamed = Vec::new();
     for text in static_peers {
         let named = text.split_once('@').filter(|(name, _)| !name.is_empty());
         let Some((name, address)) = named else {
-            nameless.push(text.clone());
+            unnamed.push(text.clone());
             continue;
         };
         // 64 hex characters are an ID. Anything else is a name from which the ID is derived.
@@ -92,7 +92,7 @@ pub(crate) fn targets(
         target.addresses.push(address.to_owned());
         target.is_named |= is_named;
     }
-    for peer in remembered {
+    for peer in stored_peers {
         let Ok(id) = peer.peer_id.parse::<EndpointId>() else { continue };
         let dialect = peer.dialect.map(from_record);
         if dialect == Some(Dialect::Named) && !found.contains_key(&id) {
@@ -103,7 +103,7 @@ pub(crate) fn targets(
         target.dialect = dialect;
     }
     found.remove(&own);
-    (found, nameless)
+    (found, unnamed)
 }
 
 fn from_record(dialect: PeerDialect) -> Dialect {
@@ -121,18 +121,18 @@ struct InboundLinks(Arc<watch::Sender<HashMap<EndpointId, usize>>>);
 
 /// A guard that counts one incoming link until dropped.
 struct InboundLinkGuard {
-    callers: InboundLinks,
+    inbound: InboundLinks,
     id: EndpointId,
 }
 
 impl InboundLinks {
     fn enter(&self, id: EndpointId) -> InboundLinkGuard {
         self.0.send_modify(|links| *links.entry(id).or_default() += 1);
-        InboundLinkGuard { callers: self.clone(), id }
+        InboundLinkGuard { inbound: self.clone(), id }
     }
 
     /// Waits until the device has no incoming link. Cancel-safe.
-    async fn left(&self, id: EndpointId) {
+    async fn wait_until_closed(&self, id: EndpointId) {
         let mut links = self.0.subscribe();
         // The sender lives as long as `self`.
         drop(links.wait_for(|links| !links.contains_key(&id)).await);
@@ -141,7 +141,7 @@ impl InboundLinks {
 
 impl Drop for InboundLinkGuard {
     fn drop(&mut self) {
-        self.callers.0.send_modify(|links| {
+        self.inbound.0.send_modify(|links| {
             if let Some(count) = links.get_mut(&self.id) {
                 *count -= 1;
                 if *count == 0 {
@@ -157,25 +157,25 @@ impl Drop for InboundLinkGuard {
 pub(crate) struct DialContext {
     pub(crate) endpoint: MeshEndpoint,
     pub(crate) key: Arc<FormationKey>,
-    pub(crate) entrance: LinkServer,
-    pub(crate) troubles: FormationPeerErrors,
+    pub(crate) server: LinkServer,
+    pub(crate) peer_errors: FormationPeerErrors,
     pub(crate) certificate: OwnCertificate,
     pub(crate) access: Access,
     pub(crate) shutdown: CancellationToken,
 }
 
 /// Dials all targets and accepts incoming connections until shutdown. Devices that aren't members are passed
-/// to `desk`, the enrollment handler.
-pub(crate) async fn run(dialling: DialContext, targets: Targets, desk: Arc<dyn Enroll>) {
-    let callers = InboundLinks::default();
+/// to `enrollment`.
+pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<dyn Enroll>) {
+    let inbound = InboundLinks::default();
     let mut tasks = JoinSet::new();
-    let dialled = Arc::new(Mutex::new(targets.keys().copied().collect::<BTreeSet<_>>()));
+    let dialed = Arc::new(Mutex::new(targets.keys().copied().collect::<BTreeSet<_>>()));
     let mut silent = BTreeSet::new();
     for (id, target) in targets {
-        tasks.spawn(dial(dialling.clone(), callers.clone(), id, target));
+        tasks.spawn(dial(context.clone(), inbound.clone(), id, target));
     }
-    let DialContext { endpoint, key, shutdown, .. } = &dialling;
-    let mut acceptor = endpoint.acceptor((**key).clone()).admitting(desk);
+    let DialContext { endpoint, key, shutdown, .. } = &context;
+    let mut acceptor = endpoint.acceptor((**key).clone()).admitting(enrollment);
     loop {
         let accepted = tokio::select! {
             () = shutdown.cancelled() => break,
@@ -184,22 +184,22 @@ pub(crate) async fn run(dialling: DialContext, targets: Targets, desk: Arc<dyn E
         match accepted {
             None => break,
             Some(Ok(link)) => {
-                let caller = callers.enter(link.peer_id());
-                tasks.spawn(serve_inbound(dialling.clone(), caller, link, Arc::clone(&dialled)));
+                let guard = inbound.enter(link.peer_id());
+                tasks.spawn(serve_inbound(context.clone(), guard, link, Arc::clone(&dialed)));
             }
             // A peer that sends nothing is either an old device that must be dialed, or an outsider. A dialed
             // peer receives the response to a challenge of its choice, which would let an outsider into the
             // mesh. The peer is therefore dialed only if an operator configures it.
             Some(Err((_, error @ LinkError::Mute { peer, .. })))
-                if !dialled.lock().unwrap_or_else(PoisonError::into_inner).contains(&peer)
-                    && silent.len() < SILENT_NAMED_MAX =>
+                if !dialed.lock().unwrap_or_else(PoisonError::into_inner).contains(&peer)
+                    && silent.len() < SILENT_REPORTED_MAX =>
             {
                 silent.insert(peer);
-                dialling.troubles.note(peer, &error);
+                context.peer_errors.note(peer, &error);
             }
             // Old devices can only be dialed, so their own attempts always fail.
             Some(Err((Some(peer), error))) if !matches!(error, LinkError::Mute { .. }) => {
-                dialling.troubles.handshake_failed(peer, &error);
+                context.peer_errors.handshake_failed(peer, &error);
             }
             Some(Err((_, error))) => tracing::debug!(%error, "failed to accept device connection"),
         }
@@ -209,80 +209,81 @@ pub(crate) async fn run(dialling: DialContext, targets: Targets, desk: Arc<dyn E
 }
 
 /// Serves an incoming link. If the gateway closes it to start over, the device is dialed from then on, because
-/// peat-node 0.1.1 never redials. `dialled` holds the devices that already have a dialing task.
+/// peat-node 0.1.1 never redials. `dialed` holds the devices that already have a dialing task.
 async fn serve_inbound(
-    dialling: DialContext,
-    caller: InboundLinkGuard,
+    context: DialContext,
+    guard: InboundLinkGuard,
     link: Link,
-    dialled: Arc<Mutex<BTreeSet<EndpointId>>>,
+    dialed: Arc<Mutex<BTreeSet<EndpointId>>>,
 ) {
-    let (id, address, dialect) = (caller.id, link.remote_address(), link.dialect());
-    if !dialling.access.admits(id, address).await {
-        return refuse(&link.sender());
+    let (id, address, dialect) = (guard.id, link.remote_address(), link.dialect());
+    if !context.access.admits(id, address).await {
+        return reject_link(&link.sender());
     }
-    dialling.troubles.solved(id);
-    let ended = dialling.entrance.serve(link, false, &dialling.shutdown).await;
-    let callers = caller.callers.clone();
-    drop(caller);
+    context.peer_errors.record_connected(id);
+    let close_reason = context.server.serve(link, false, &context.shutdown).await;
+    let inbound = guard.inbound.clone();
+    drop(guard);
     // See `targets` for why devices with the named dialect aren't dialed.
-    if ended.is_some_and(|reason| reason != CloseReason::Refused)
+    if close_reason.is_some_and(|reason| reason != CloseReason::Rejected)
         && dialect != Dialect::Named
         && let Some(address) = address
-        && dialled.lock().unwrap_or_else(PoisonError::into_inner).insert(id)
+        && dialed.lock().unwrap_or_else(PoisonError::into_inner).insert(id)
     {
         let addresses = vec![address.to_string()];
         let target = Target { addresses, dialect: Some(dialect), is_named: false };
-        sleep(FAREWELL).await;
-        dial(dialling, callers, id, target).await;
+        sleep(RECONNECT_DELAY).await;
+        dial(context, inbound, id, target).await;
     }
 }
 
 /// Maintains one connection to one device until shutdown.
-async fn dial(dialling: DialContext, callers: InboundLinks, id: EndpointId, target: Target) {
-    let shutdown = dialling.shutdown.clone();
-    shutdown.run_until_cancelled(keep_dialling(dialling, callers, id, target)).await;
+async fn dial(context: DialContext, inbound: InboundLinks, id: EndpointId, target: Target) {
+    let shutdown = context.shutdown.clone();
+    shutdown.run_until_cancelled(dial_with_backoff(context, inbound, id, target)).await;
 }
 
-async fn keep_dialling(
-    dialling: DialContext,
-    callers: InboundLinks,
+async fn dial_with_backoff(
+    context: DialContext,
+    inbound: InboundLinks,
     id: EndpointId,
     mut target: Target,
 ) {
     let mut delays = REDIAL_BACKOFF.build();
-    let mut renews = true;
+    let mut reconnects_if_silent = true;
     loop {
-        callers.left(id).await;
-        if !dialling.access.admits(id, None).await {
+        inbound.wait_until_closed(id).await;
+        if !context.access.admits(id, None).await {
             sleep(REDIAL_DELAY_MAX).await;
             continue;
         }
-        match connect(&dialling, id, &target).await {
+        match connect(&context, id, &target).await {
             Ok(link) => {
-                dialling.troubles.solved(id);
+                context.peer_errors.record_connected(id);
                 target.dialect = Some(link.dialect());
                 delays = REDIAL_BACKOFF.build();
-                let ended = dialling.entrance.serve(link, renews, &dialling.shutdown).await;
-                renews = ended != Some(CloseReason::Unheard);
-                if let Some(reason) = ended {
+                let close_reason =
+                    context.server.serve(link, reconnects_if_silent, &context.shutdown).await;
+                reconnects_if_silent = close_reason != Some(CloseReason::Silent);
+                if let Some(reason) = close_reason {
                     tracing::info!(peer = %id, ?reason, "reconnecting to device");
-                    sleep(FAREWELL).await;
+                    sleep(RECONNECT_DELAY).await;
                     continue;
                 }
             }
             Err(error) => {
-                if speaks_otherwise(&error) {
+                if suggests_other_dialect(&error) {
                     // The device may have been replaced by one of another kind.
                     target.dialect = None;
                 }
                 if matches!(error, LinkError::Refused { code, .. } if code == u64::from(CLOSE_CERTIFICATE_REQUIRED))
                 {
-                    dialling.certificate.is_demanded();
+                    context.certificate.request_issuance();
                 }
                 if target.is_named && has_other_identity(&error) {
-                    dialling.troubles.handshake_failed(id, &error);
+                    context.peer_errors.handshake_failed(id, &error);
                 }
-                dialling.troubles.note(id, &error);
+                context.peer_errors.note(id, &error);
             }
         }
         let delay = delays.next().unwrap_or(REDIAL_DELAY_MAX);
@@ -291,14 +292,14 @@ async fn keep_dialling(
 }
 
 async fn connect(
-    dialling: &DialContext,
+    context: &DialContext,
     id: EndpointId,
     target: &Target,
 ) -> Result<Link, LinkError> {
     let peer = PeerAddress { id, sockets: resolve(&target.addresses).await };
     match target.dialect {
-        Some(dialect) => dialling.endpoint.connect(&peer, &dialling.key, dialect).await,
-        None => dialling.endpoint.connect_guessing(&peer, &dialling.key, target.is_named).await,
+        Some(dialect) => context.endpoint.connect(&peer, &context.key, dialect).await,
+        None => context.endpoint.connect_guessing(&peer, &context.key, target.is_named).await,
     }
 }
 
@@ -309,7 +310,7 @@ fn has_other_identity(error: &LinkError) -> bool {
 }
 
 /// Whether the error suggests that the device uses another protocol dialect.
-fn speaks_otherwise(error: &LinkError) -> bool {
+fn suggests_other_dialect(error: &LinkError) -> bool {
     matches!(
         error,
         LinkError::Refused { .. }
@@ -338,7 +339,7 @@ async fn resolve(addresses: &[String]) -> Vec<SocketAddr> {
 mod tests {
     use super::*;
 
-    fn remembered(id: EndpointId, dialect: Option<PeerDialect>) -> Peer {
+    fn stored_peer(id: EndpointId, dialect: Option<PeerDialect>) -> Peer {
         let addresses = vec!["192.0.2.1:5".to_owned()];
         Peer {
             peer_id: id.to_string(),
@@ -355,16 +356,16 @@ mod tests {
     fn known_devices_are_dialed_in_their_dialect_except_inbound_peat_protocol_devices() {
         let secret = [7; 32];
         let id = |name: &str| identity::endpoint_id(&secret, name);
-        let met = [
-            remembered(id("old"), Some(PeerDialect::Unversioned)),
-            remembered(id("device"), Some(PeerDialect::Named)),
-            remembered(id("wanted-device"), Some(PeerDialect::Named)),
-            remembered(id("gateway"), None),
+        let known = [
+            stored_peer(id("old"), Some(PeerDialect::Unversioned)),
+            stored_peer(id("device"), Some(PeerDialect::Named)),
+            stored_peer(id("wanted-device"), Some(PeerDialect::Named)),
+            stored_peer(id("gateway"), None),
         ];
-        let wanted = ["wanted-device@192.0.2.9:7", "192.0.2.9:7", "@192.0.2.9:7"];
-        let wanted = wanted.map(str::to_owned);
-        let (found, nameless) = targets(&wanted, &met, &secret, id("gateway"));
-        assert_eq!(nameless, ["192.0.2.9:7", "@192.0.2.9:7"]);
+        let static_peers = ["wanted-device@192.0.2.9:7", "192.0.2.9:7", "@192.0.2.9:7"];
+        let static_peers = static_peers.map(str::to_owned);
+        let (found, unnamed) = targets(&static_peers, &known, &secret, id("gateway"));
+        assert_eq!(unnamed, ["192.0.2.9:7", "@192.0.2.9:7"]);
         assert_eq!(
             found.keys().copied().collect::<BTreeSet<_>>(),
             [id("old"), id("wanted-device")].into()
@@ -375,14 +376,14 @@ mod tests {
 
     #[tokio::test]
     async fn device_is_dialed_once_all_its_inbound_links_have_closed() {
-        let callers = InboundLinks::default();
+        let inbound = InboundLinks::default();
         let id = identity::endpoint_id(&[1; 32], "node");
-        let (first, second) = (callers.enter(id), callers.enter(id));
+        let (first, second) = (inbound.enter(id), inbound.enter(id));
         drop(first);
-        let left = callers.left(id);
-        tokio::pin!(left);
-        assert!(futures_util::poll!(&mut left).is_pending());
+        let wait_until_closed = inbound.wait_until_closed(id);
+        tokio::pin!(wait_until_closed);
+        assert!(futures_util::poll!(&mut wait_until_closed).is_pending());
         drop(second);
-        left.await;
+        wait_until_closed.await;
     }
 }

@@ -43,11 +43,11 @@ mod tests {
 
     #[test]
     fn a_document_counts_once_however_often_it_changes() {
-        let census = DocumentCounter::default();
-        (0..1000).for_each(|change| census.note(&format!("docs:{}", change % 7)));
-        assert_eq!(census.count(), 7);
-        census.restart();
-        census.note("docs:1");
-        assert_eq!(census.count(), 1);
+        let documents = DocumentCounter::default();
+        (0..1000).for_each(|change| documents.note(&format!("docs:{}", change % 7)));
+        assert_eq!(documents.count(), 7);
+        documents.restart();
+        documents.note("docs:1");
+        assert_eq!(documents.count(), 1);
     }
 }

@@ -18,21 +18,21 @@ use tokio::time::{Instant, timeout_at};
 use crate::reply::Urgency;
 
 /// Maximum number of documents with a queued reply. Further replies are dropped.
-pub(crate) const ANSWERS_MAX: usize = 200_000;
+pub(crate) const REPLIES_MAX: usize = 200_000;
 /// Maximum total size of queued replies, including document keys. Further replies are dropped.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Maximum number of optional acks (`Urgency::Courtesy`) in the initial burst. Later ones are paced.
-const COURTESIES_AT_ONCE: u32 = 32;
+const REPLY_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of optional acks (`Urgency::Optional`) in the initial burst. Later ones are paced.
+const OPTIONAL_ACK_BURST: u32 = 32;
 /// Interval between optional acks after the initial burst. Each makes a device store the document and push it
 /// again, and most of its 100 pushes per second must remain available for real writes. A polling device offers
 /// 100 documents every 5 s.
-const COURTESY_INTERVAL: Duration = Duration::from_millis(25);
+const OPTIONAL_ACK_INTERVAL: Duration = Duration::from_millis(25);
 /// Maximum number of queued optional acks. Beyond it, the oldest is dropped: it would arrive too late for a
 /// polling device, and other devices don't need it.
-const COURTESIES_MAX: usize = 200;
+const OPTIONAL_ACKS_MAX: usize = 200;
 /// Queue length at which optional acks wait so long that the observation no longer recognizes their echoes.
 /// Devices offer whatever they store, so each ack would then cause another.
-const COURTESIES_CONGESTED: usize = 40;
+const OPTIONAL_ACKS_CONGESTED: usize = 40;
 /// Time after an optional ack during which an offer of the same document is treated as its echo.
 const ECHO_WINDOW: Duration = Duration::from_millis(500);
 
@@ -50,16 +50,16 @@ struct Inner {
 struct Queue {
     /// Frames that are sent before any reply.
     requests: VecDeque<Frame>,
-    answers: HashMap<DocumentKey, (Bytes, Urgency)>,
+    replies: HashMap<DocumentKey, (Bytes, Urgency)>,
     bytes: usize,
     /// Documents with urgent replies, in order. An entry is stale if its reply is gone or has changed urgency.
-    now: VecDeque<DocumentKey>,
-    courtesies: VecDeque<DocumentKey>,
+    urgent: VecDeque<DocumentKey>,
+    optional_acks: VecDeque<DocumentKey>,
     /// Optional acks that were sent from a congested queue, oldest first.
     echoing: VecDeque<(DocumentKey, Instant)>,
-    courtesies_at_once: u32,
-    next_courtesy: Instant,
-    left_out: bool,
+    burst_remaining: u32,
+    next_optional_ack: Instant,
+    has_dropped_replies: bool,
     /// The number of frames dequeued so far.
     taken: u64,
 }
@@ -68,14 +68,14 @@ impl Default for Outbox {
     fn default() -> Self {
         let queue = Queue {
             requests: VecDeque::new(),
-            answers: HashMap::new(),
+            replies: HashMap::new(),
             bytes: 0,
-            now: VecDeque::new(),
-            courtesies: VecDeque::new(),
+            urgent: VecDeque::new(),
+            optional_acks: VecDeque::new(),
             echoing: VecDeque::new(),
-            courtesies_at_once: COURTESIES_AT_ONCE,
-            next_courtesy: Instant::now(),
-            left_out: false,
+            burst_remaining: OPTIONAL_ACK_BURST,
+            next_optional_ack: Instant::now(),
+            has_dropped_replies: false,
             taken: 0,
         };
         Self { inner: Arc::new(Inner { queue: Mutex::new(queue), filled: Notify::new() }) }
@@ -96,33 +96,33 @@ impl Outbox {
 
     /// Queues a document's reply. It replaces any queued reply for the same document, and the higher urgency
     /// applies.
-    pub(crate) fn answer(&self, document: DocumentKey, payload: Bytes, urgency: Urgency) {
+    pub(crate) fn reply(&self, document: DocumentKey, payload: Bytes, urgency: Urgency) {
         let mut queue = self.queue();
         let is_echo = |(sent, at): &(_, Instant)| *sent == document && at.elapsed() < ECHO_WINDOW;
-        if urgency == Urgency::Courtesy && queue.echoing.iter().any(is_echo) {
+        if urgency == Urgency::Optional && queue.echoing.iter().any(is_echo) {
             return;
         }
         let bytes = payload.len() + document.as_str().len();
         let before = queue.remove(&document);
         let urgency = before.map_or(urgency, |before| before.min(urgency));
-        if queue.answers.len() >= ANSWERS_MAX || queue.bytes + bytes > ANSWER_BYTES_MAX {
-            queue.left_out = true;
+        if queue.replies.len() >= REPLIES_MAX || queue.bytes + bytes > REPLY_BYTES_MAX {
+            queue.has_dropped_replies = true;
             return;
         }
         // A reply whose urgency is unchanged keeps its position in the queue.
         if before != Some(urgency) {
-            let line = match urgency {
-                Urgency::Now => &mut queue.now,
-                Urgency::Courtesy => &mut queue.courtesies,
+            let order = match urgency {
+                Urgency::Urgent => &mut queue.urgent,
+                Urgency::Optional => &mut queue.optional_acks,
             };
-            line.push_back(document.clone());
+            order.push_back(document.clone());
         }
         queue.bytes += bytes;
-        queue.answers.insert(document, (payload, urgency));
-        if queue.courtesies.len() > COURTESIES_MAX
-            && let Some(oldest) = queue.courtesies.pop_front()
+        queue.replies.insert(document, (payload, urgency));
+        if queue.optional_acks.len() > OPTIONAL_ACKS_MAX
+            && let Some(oldest) = queue.optional_acks.pop_front()
         {
-            queue.take(oldest, Urgency::Courtesy);
+            queue.take(oldest, Urgency::Optional);
         }
         drop(queue);
         self.inner.filled.notify_one();
@@ -147,7 +147,7 @@ impl Outbox {
     /// Returns roughly how many documents wait for an urgent reply.
     pub(crate) fn urgent_replies(&self) -> u64 {
         let queue = self.queue();
-        queue.now.len().min(queue.answers.len()) as u64
+        queue.urgent.len().min(queue.replies.len()) as u64
     }
 
     /// Returns the number of frames dequeued so far.
@@ -157,9 +157,9 @@ impl Outbox {
 
     /// Returns whether replies were dropped and the queue has since drained, so that their documents can be
     /// requested again. Resets the flag if so.
-    pub(crate) fn take_left_out(&self) -> bool {
+    pub(crate) fn take_dropped_replies(&self) -> bool {
         let mut queue = self.queue();
-        queue.now.is_empty() && std::mem::take(&mut queue.left_out)
+        queue.urgent.is_empty() && std::mem::take(&mut queue.has_dropped_replies)
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
@@ -179,23 +179,23 @@ impl Queue {
         if let Some(request) = self.requests.pop_front() {
             return Next::Frame(request);
         }
-        while let Some(document) = self.now.pop_front() {
-            if let Some(frame) = self.take(document, Urgency::Now) {
+        while let Some(document) = self.urgent.pop_front() {
+            if let Some(frame) = self.take(document, Urgency::Urgent) {
                 return Next::Frame(frame);
             }
         }
-        while let Some(document) = self.courtesies.pop_front() {
-            if self.courtesies_at_once == 0 && now < self.next_courtesy {
-                self.courtesies.push_front(document);
-                return Next::Later(self.next_courtesy);
+        while let Some(document) = self.optional_acks.pop_front() {
+            if self.burst_remaining == 0 && now < self.next_optional_ack {
+                self.optional_acks.push_front(document);
+                return Next::Later(self.next_optional_ack);
             }
-            if let Some(frame) = self.take(document.clone(), Urgency::Courtesy) {
+            if let Some(frame) = self.take(document.clone(), Urgency::Optional) {
                 self.echoing.retain(|(_, at)| now - *at < ECHO_WINDOW);
-                if self.courtesies.len() >= COURTESIES_CONGESTED {
+                if self.optional_acks.len() >= OPTIONAL_ACKS_CONGESTED {
                     self.echoing.push_back((document, now));
                 }
-                self.courtesies_at_once = self.courtesies_at_once.saturating_sub(1);
-                self.next_courtesy = now + COURTESY_INTERVAL;
+                self.burst_remaining = self.burst_remaining.saturating_sub(1);
+                self.next_optional_ack = now + OPTIONAL_ACK_INTERVAL;
                 return Next::Frame(frame);
             }
         }
@@ -204,17 +204,17 @@ impl Queue {
 
     /// Removes a document's reply, unless its urgency has changed and it is in the other queue.
     fn take(&mut self, document: DocumentKey, urgency: Urgency) -> Option<Frame> {
-        let (_, present) = self.answers.get(&document)?;
+        let (_, present) = self.replies.get(&document)?;
         if *present != urgency {
             return None;
         }
-        let (payload, _) = self.answers.remove(&document)?;
+        let (payload, _) = self.replies.remove(&document)?;
         self.bytes -= payload.len() + document.as_str().len();
         Some(Frame { key: document.as_str().to_owned(), kind: FrameKind::DeltaSync, payload })
     }
 
     fn remove(&mut self, document: &DocumentKey) -> Option<Urgency> {
-        let (payload, urgency) = self.answers.remove(document)?;
+        let (payload, urgency) = self.replies.remove(document)?;
         self.bytes -= payload.len() + document.as_str().len();
         Some(urgency)
     }
@@ -237,9 +237,9 @@ mod tests {
     #[test]
     fn only_the_newest_reply_per_document_is_queued() {
         let outbox = Outbox::default();
-        outbox.answer(key(1), "old".into(), Urgency::Courtesy);
-        outbox.answer(key(2), "other".into(), Urgency::Now);
-        outbox.answer(key(1), "new".into(), Urgency::Now);
+        outbox.reply(key(1), "old".into(), Urgency::Optional);
+        outbox.reply(key(2), "other".into(), Urgency::Urgent);
+        outbox.reply(key(1), "new".into(), Urgency::Urgent);
         assert_eq!(pop(&outbox), Some(("docs:2".into(), "other".into())));
         assert_eq!(pop(&outbox), Some(("docs:1".into(), "new".into())));
         assert_eq!(pop(&outbox), None);
@@ -248,61 +248,61 @@ mod tests {
     #[test]
     fn overflow_is_dropped_and_reported_once_the_queue_drains() {
         let outbox = Outbox::default();
-        for number in 0..=ANSWERS_MAX {
-            outbox.answer(key(number), Bytes::new(), Urgency::Now);
+        for number in 0..=REPLIES_MAX {
+            outbox.reply(key(number), Bytes::new(), Urgency::Urgent);
         }
-        assert!(!outbox.take_left_out(), "the queue has no room for more replies yet");
-        for number in 0..ANSWERS_MAX {
+        assert!(!outbox.take_dropped_replies(), "the queue has no room for more replies yet");
+        for number in 0..REPLIES_MAX {
             assert_eq!(pop(&outbox).unwrap().0, format!("docs:{number}"));
         }
         assert_eq!(pop(&outbox), None);
-        assert!(outbox.take_left_out());
-        assert!(!outbox.take_left_out());
+        assert!(outbox.take_dropped_replies());
+        assert!(!outbox.take_dropped_replies());
     }
 
     #[tokio::test(start_paused = true)]
     async fn echo_of_an_optional_ack_from_a_congested_queue_is_not_acked() {
         let outbox = Outbox::default();
-        (0..200).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
+        (0..200).for_each(|number| outbox.reply(key(number), Bytes::new(), Urgency::Optional));
         for number in 0..100 {
             assert_eq!(outbox.pop().await.key, key(number).as_str());
-            outbox.answer(key(number), Bytes::new(), Urgency::Courtesy);
+            outbox.reply(key(number), Bytes::new(), Urgency::Optional);
         }
-        assert_eq!(outbox.queue().answers.len(), 100);
+        assert_eq!(outbox.queue().replies.len(), 100);
     }
 
     #[test]
     fn oldest_optional_acks_are_dropped_but_urgent_replies_are_kept() {
         let outbox = Outbox::default();
-        outbox.answer(key(0), Bytes::new(), Urgency::Courtesy);
-        outbox.answer(key(0), Bytes::new(), Urgency::Now);
-        (1..=1000).for_each(|number| outbox.answer(key(number), Bytes::new(), Urgency::Courtesy));
+        outbox.reply(key(0), Bytes::new(), Urgency::Optional);
+        outbox.reply(key(0), Bytes::new(), Urgency::Urgent);
+        (1..=1000).for_each(|number| outbox.reply(key(number), Bytes::new(), Urgency::Optional));
         assert_eq!(pop(&outbox).unwrap().0, key(0).as_str());
-        assert_eq!(pop(&outbox).unwrap().0, key(1001 - COURTESIES_MAX).as_str());
+        assert_eq!(pop(&outbox).unwrap().0, key(1001 - OPTIONAL_ACKS_MAX).as_str());
     }
 
     #[tokio::test(start_paused = true)]
     async fn optional_acks_are_sent_last_and_paced() {
         let outbox = Outbox::default();
-        let courtesies = COURTESIES_AT_ONCE as usize + 2;
-        for number in 0..courtesies {
-            outbox.answer(key(number), Bytes::new(), Urgency::Courtesy);
+        let optional_acks = OPTIONAL_ACK_BURST as usize + 2;
+        for number in 0..optional_acks {
+            outbox.reply(key(number), Bytes::new(), Urgency::Optional);
         }
-        outbox.answer(key(99), Bytes::new(), Urgency::Now);
+        outbox.reply(key(99), Bytes::new(), Urgency::Urgent);
         assert_eq!(outbox.pop().await.key, "docs:99");
-        let began = Instant::now();
-        for _ in 0..courtesies {
+        let started = Instant::now();
+        for _ in 0..optional_acks {
             outbox.pop().await;
         }
-        assert_eq!(began.elapsed(), 2 * COURTESY_INTERVAL);
+        assert_eq!(started.elapsed(), 2 * OPTIONAL_ACK_INTERVAL);
     }
 
     #[test]
     fn only_queued_urgent_replies_count_as_a_backlog() {
         let outbox = Outbox::default();
-        outbox.answer(key(9), Bytes::new(), Urgency::Courtesy);
+        outbox.reply(key(9), Bytes::new(), Urgency::Optional);
         for number in [0, 1, 1] {
-            outbox.answer(key(number), Bytes::new(), Urgency::Now);
+            outbox.reply(key(number), Bytes::new(), Urgency::Urgent);
         }
         assert_eq!(outbox.urgent_replies(), 2);
         pop(&outbox).unwrap();

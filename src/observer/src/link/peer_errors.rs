@@ -17,23 +17,23 @@ use prometheus::IntGauge;
 use crate::gaps::FormationGaps;
 
 /// Maximum number of devices listed in one notice.
-const NAMED_MAX: usize = 3;
+const LISTED_MAX: usize = 3;
 /// Maximum number of tracked devices. Further ones are ignored.
-const TROUBLES_MAX: usize = 1000;
+const DEVICES_MAX: usize = 1000;
 /// The name of the notice about devices that the gateway can't connect to.
 const NOTICE: &str = "mesh";
 /// The name of the notice about copied keys.
-const TWINS_NOTICE: &str = "mesh keys";
+const DUPLICATE_KEYS_NOTICE: &str = "mesh keys";
 
 /// Keys that are in use at two addresses concurrently, by formation.
-type Twins = BTreeMap<(OrgId, AppId), BTreeSet<EndpointId>>;
-type ByNode = BTreeMap<(OrgId, AppId, EndpointId), &'static str>;
+type DuplicateKeys = BTreeMap<(OrgId, AppId), BTreeSet<EndpointId>>;
+type ByDevice = BTreeMap<(OrgId, AppId, EndpointId), &'static str>;
 
 /// The connection errors of all formations' devices. Cheap to clone.
 #[derive(Clone)]
 pub struct Troubles {
-    known: Arc<Mutex<ByNode>>,
-    twins: Arc<Mutex<Twins>>,
+    known: Arc<Mutex<ByDevice>>,
+    duplicates: Arc<Mutex<DuplicateKeys>>,
     notices: Notices,
     count: IntGauge,
 }
@@ -50,14 +50,14 @@ pub(crate) struct FormationPeerErrors {
 impl Troubles {
     /// Creates an empty list, which is published through `notices` and the gauge `count`.
     pub fn new(notices: Notices, count: IntGauge) -> Self {
-        Self { known: Arc::default(), twins: Arc::default(), notices, count }
+        Self { known: Arc::default(), duplicates: Arc::default(), notices, count }
     }
 
     pub(crate) fn of(&self, org: &OrgId, app: &AppId, gaps: FormationGaps) -> FormationPeerErrors {
         FormationPeerErrors { all: self.clone(), org: org.clone(), app: app.clone(), gaps }
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut ByNode) -> T) -> T {
+    fn change<T>(&self, change: impl FnOnce(&mut ByDevice) -> T) -> T {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&mut known);
         self.count.set(i64::try_from(known.len()).unwrap_or(i64::MAX));
@@ -76,7 +76,7 @@ impl FormationPeerErrors {
         };
         let reason = GapReason::HandshakeFailed;
         self.gaps.record_connection(reason, key(peer), &chain(error), Some(advice));
-        if self.remember(peer, advice) {
+        if self.store_advice(peer, advice) {
             let (org, app) = (&self.org, &self.app);
             tracing::warn!(%org, %app, %peer, %error, advice, "failed to connect to device; retrying");
         }
@@ -92,55 +92,55 @@ impl FormationPeerErrors {
     }
 
     /// Records that a device's content is missing because the device isn't admitted.
-    pub(crate) fn excluded(&self, peer: EndpointId, detail: &str, advice: &'static str) {
+    pub(crate) fn record_excluded(&self, peer: EndpointId, detail: &str, advice: &'static str) {
         self.gaps.record_connection(GapReason::DeviceRejected, key(peer), detail, Some(advice));
     }
 
     /// Records that a device was rejected, and logs each reason once.
-    pub(crate) fn refused(&self, peer: EndpointId, advice: &'static str) {
-        if self.remember(peer, advice) {
+    pub(crate) fn record_rejected(&self, peer: EndpointId, advice: &'static str) {
+        if self.store_advice(peer, advice) {
             let (org, app) = (&self.org, &self.app);
             tracing::warn!(%org, %app, %peer, advice, "rejected device");
         }
     }
 
     /// Stores the advice about a device. Returns whether the advice is new.
-    fn remember(&self, peer: EndpointId, advice: &'static str) -> bool {
+    fn store_advice(&self, peer: EndpointId, advice: &'static str) -> bool {
         let node = (self.org.clone(), self.app.clone(), peer);
         self.all.change(|known| {
-            let has_room = known.len() < TROUBLES_MAX || known.contains_key(&node);
+            let has_room = known.len() < DEVICES_MAX || known.contains_key(&node);
             has_room && known.insert(node, advice) != Some(advice)
         })
     }
 
     /// Records which keys are in use at two addresses concurrently.
-    pub(crate) fn in_two_places(&self, keys: &BTreeSet<EndpointId>) {
-        let place = (self.org.clone(), self.app.clone());
-        let mut all = self.all.twins.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn record_duplicate_keys(&self, keys: &BTreeSet<EndpointId>) {
+        let formation_id = (self.org.clone(), self.app.clone());
+        let mut all = self.all.duplicates.lock().unwrap_or_else(PoisonError::into_inner);
         match keys.is_empty() {
-            true => drop(all.remove(&place)),
-            false => drop(all.insert(place, keys.clone())),
+            true => drop(all.remove(&formation_id)),
+            false => drop(all.insert(formation_id, keys.clone())),
         }
         let (org, app) = (&self.org, &self.app);
         for peer in keys {
             tracing::error!(%org, %app, %peer, "two devices are using the same key");
         }
-        let named = all.iter().flat_map(|((org, app), keys)| {
+        let listed = all.iter().flat_map(|((org, app), keys)| {
             keys.iter().map(move |peer| format!("{peer} of {org}/{app}"))
         });
-        let named: Vec<String> = named.take(NAMED_MAX).collect();
-        let problem = (!named.is_empty()).then(|| {
+        let listed: Vec<String> = listed.take(LISTED_MAX).collect();
+        let problem = (!listed.is_empty()).then(|| {
             format!(
                 "a key is in use at two addresses at the same time, so it was copied: {}; revoke its certificate, \
                  and enroll the legitimate device with a new key",
-                named.join("; ")
+                listed.join("; ")
             )
         });
-        self.all.notices.note(TWINS_NOTICE, problem);
+        self.all.notices.note(DUPLICATE_KEYS_NOTICE, problem);
     }
 
     /// Records that a device is connected.
-    pub(crate) fn solved(&self, peer: EndpointId) {
+    pub(crate) fn record_connected(&self, peer: EndpointId) {
         self.gaps.connected(key(peer));
         let node = (self.org.clone(), self.app.clone(), peer);
         self.all.change(|known| known.remove(&node));
@@ -151,7 +151,7 @@ impl FormationPeerErrors {
         self.all.change(|known| {
             known.retain(|(org, app, _), _| (org, app) != (&self.org, &self.app));
         });
-        self.in_two_places(&BTreeSet::new());
+        self.record_duplicate_keys(&BTreeSet::new());
     }
 }
 
@@ -187,15 +187,15 @@ fn advice(error: &LinkError) -> Option<&'static str> {
 const WRONG_SECRET: &str =
     "it has a different formation secret: configure it with the output of `formation credentials`";
 
-fn describe(known: &ByNode) -> Option<String> {
-    let named: Vec<String> = known
+fn describe(known: &ByDevice) -> Option<String> {
+    let listed: Vec<String> = known
         .iter()
-        .take(NAMED_MAX)
+        .take(LISTED_MAX)
         .map(|((org, app, peer), advice)| format!("{} of {org}/{app}: {advice}", peer.fmt_short()))
         .collect();
-    let more = match known.len().saturating_sub(named.len()) {
+    let more = match known.len().saturating_sub(listed.len()) {
         0 => String::new(),
         more => format!("; {more} more"),
     };
-    (!named.is_empty()).then(|| format!("cannot connect to devices: {}{more}", named.join("; ")))
+    (!listed.is_empty()).then(|| format!("cannot connect to devices: {}{more}", listed.join("; ")))
 }

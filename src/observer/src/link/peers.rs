@@ -16,7 +16,7 @@ use crate::journal::admission_status::AdmissionStatus;
 use crate::journal::proposer::Proposer;
 
 /// Maximum number of peers per command, as enforced by the state machine.
-const REMEMBERED_AT_ONCE_MAX: usize = 64;
+const PEERS_PER_COMMAND_MAX: usize = 64;
 /// The first cluster version that stores a peer's dialect and backlog.
 const DETAILS_VERSION: u16 = 5;
 
@@ -69,7 +69,7 @@ impl Peers {
     }
 
     /// Records how many of a device's documents aren't journaled yet.
-    pub(crate) fn note_behind(&self, org: &OrgId, app: &AppId, link: u64, documents: u64) {
+    pub(crate) fn record_lag(&self, org: &OrgId, app: &AppId, link: u64, documents: u64) {
         let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
         let peer =
             links.get_mut(&(org.clone(), app.clone())).and_then(|links| links.get_mut(&link));
@@ -95,7 +95,7 @@ impl Peers {
 ///
 /// A failed write doesn't stop the formation and is retried in the next round. `linked` holds the devices that
 /// the state shows as connected. Those that have disconnected are written once more, without a link.
-pub(crate) async fn remember<J: Journal>(
+pub(crate) async fn persist_peers<J: Journal>(
     proposer: &Proposer<J>,
     app: &AppId,
     access: &Access,
@@ -103,11 +103,13 @@ pub(crate) async fn remember<J: Journal>(
     linked: &mut BTreeMap<String, Peer>,
 ) {
     let ids = connected.iter().filter_map(|peer| peer.peer_id.parse().ok()).collect();
-    let uncertified: BTreeSet<String> = match access.standings(ids, true).await {
+    let uncertified: BTreeSet<String> = match access.admission_statuses(ids, true).await {
         Ok(_) if proposer.journal.version() < PEAT_NODE_FROM => BTreeSet::new(),
-        Ok(judged) => judged
+        Ok(statuses) => statuses
             .into_iter()
-            .filter(|(_, standing)| *standing == AdmissionStatus::AdmittedUncertified)
+            .filter(|(_, admission_status)| {
+                *admission_status == AdmissionStatus::AdmittedUncertified
+            })
             .map(|(id, _)| id.to_string())
             .collect(),
         Err(error) => {
@@ -134,7 +136,7 @@ pub(crate) async fn remember<J: Journal>(
     linked.values_mut().for_each(|peer| peer.link = None);
     linked.extend(present.into_iter().map(|peer| (peer.peer_id.clone(), peer)));
     let peers: Vec<Peer> = linked.values().cloned().collect();
-    for peers in peers.chunks(REMEMBERED_AT_ONCE_MAX) {
+    for peers in peers.chunks(PEERS_PER_COMMAND_MAX) {
         let command = Command::RememberPeers(RememberPeers {
             fence: proposer.journal.fence(),
             org_id: proposer.org.clone(),

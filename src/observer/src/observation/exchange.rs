@@ -37,16 +37,16 @@ use automerge::sync::{ChunkList, Have, Message, MessageVersion};
 use automerge::{Change, ChangeHash};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::document::replica::{AbsorbError, Replica, causal_order};
+use crate::document::replica::{ApplyError, Replica, causal_order};
 
 /// After this many consecutive replies without progress, the next reply makes the device restart the sync.
-const FRUITLESS_BEFORE_RESET: u32 = 2;
+const STALLED_REPLIES_BEFORE_RESET: u32 = 2;
 /// How long the document isn't requested on this link if restarting the sync made no progress either.
-pub(super) const ASK_AGAIN_AFTER: Duration = Duration::from_secs(5);
+pub(super) const REQUEST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Minimum time between two confirmations of the same offer. Some devices store a document on each
 /// confirmation and offer whatever they store, which would cause a busy loop. Others offer everything every
 /// five seconds and drop a peer after five offers without a reply, so the interval must be shorter than that.
-const TELL_AGAIN_AFTER: Duration = Duration::from_millis(1500);
+const CONFIRMATION_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 /// Maximum total size of the changes with missing ancestors on one link. At the limit, changes are dropped
 /// and requested again.
 const LINK_ORPHAN_BYTES_MAX: usize = 32 << 20;
@@ -87,17 +87,18 @@ impl OrphanBudget {
         Self { link: Self::link(), formation: Arc::clone(&self.formation) }
     }
 
-    fn share(&self, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
+    fn reserve(&self, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
         let permits = u32::try_from(bytes / PERMIT_BYTES + 1).ok()?;
-        let share = |room: &Arc<Semaphore>| Arc::clone(room).try_acquire_many_owned(permits).ok();
-        Some([share(&self.link)?, share(&self.formation)?])
+        let reserve =
+            |semaphore: &Arc<Semaphore>| Arc::clone(semaphore).try_acquire_many_owned(permits).ok();
+        Some([reserve(&self.link)?, reserve(&self.formation)?])
     }
 }
 
 /// A change whose ancestors are missing, with the permits for its memory.
 struct Orphan {
     change: Change,
-    _shares: [OwnedSemaphorePermit; 2],
+    _permits: [OwnedSemaphorePermit; 2],
 }
 
 /// A device's sync message without its changes.
@@ -109,7 +110,7 @@ pub(super) struct Announcement {
     /// Whether the message carried changes.
     pub carried_changes: bool,
     /// The number of changes in the message that this link hadn't delivered before.
-    pub brought: usize,
+    pub new_changes: usize,
     /// Whether the message was part of a list of documents, in which case the device expects no reply.
     pub is_listed: bool,
     /// Whether the version is needed as a whole, even if its heads are known.
@@ -130,23 +131,23 @@ pub(super) struct Exchange {
     shared: Vec<ChangeHash>,
     /// Changes from this device whose ancestors are missing.
     orphans: HashMap<ChangeHash, Orphan>,
-    orphan_room: OrphanBudget,
+    orphan_budget: OrphanBudget,
     /// The heads in the latest reply, and when it was built.
-    answered: Option<(Vec<ChangeHash>, Instant)>,
+    last_reply: Option<(Vec<ChangeHash>, Instant)>,
     /// The hashes that the latest reply requested.
-    asked: Vec<ChangeHash>,
-    asked_at: Option<Instant>,
-    fruitless: u32,
+    requested: Vec<ChangeHash>,
+    requested_at: Option<Instant>,
+    stalled_replies: u32,
     /// Whether the device was probed with this document, in which case its response needs no reply.
-    is_questioned: bool,
+    is_probed: bool,
     /// Whether the next report is the response to a recheck.
     is_rechecked: bool,
 }
 
 impl Exchange {
     /// Creates the state of an exchange before its first message.
-    pub(super) fn new(orphan_room: OrphanBudget) -> Self {
-        Self { orphan_room, ..Self::default() }
+    pub(super) fn new(orphan_budget: OrphanBudget) -> Self {
+        Self { orphan_budget, ..Self::default() }
     }
 
     /// Removes and returns the orphaned changes, so that they can be retried together with new ones.
@@ -157,8 +158,8 @@ impl Exchange {
     /// Buffers changes whose ancestors are missing, within the memory budget.
     pub(super) fn keep_orphans(&mut self, orphans: Vec<Change>) {
         for change in orphans {
-            if let Some(shares) = self.orphan_room.share(change.raw_bytes().len()) {
-                self.orphans.insert(change.hash(), Orphan { change, _shares: shares });
+            if let Some(permits_held) = self.orphan_budget.reserve(change.raw_bytes().len()) {
+                self.orphans.insert(change.hash(), Orphan { change, _permits: permits_held });
             }
         }
     }
@@ -169,7 +170,7 @@ impl Exchange {
         &self,
         replica: &Replica,
         heads: &[ChangeHash],
-    ) -> Option<Result<Replica, AbsorbError>> {
+    ) -> Option<Result<Replica, ApplyError>> {
         let (mut base, mut changes) = (Vec::new(), Vec::new());
         let (mut visited, mut path) = (BTreeSet::new(), heads.to_vec());
         while let Some(hash) = path.pop() {
@@ -195,16 +196,16 @@ impl Exchange {
 
     /// Whether requested changes are still outstanding.
     pub(super) fn is_incomplete(&self) -> bool {
-        !self.asked.is_empty()
+        !self.requested.is_empty()
     }
 
     /// Returns a probe: a message that any device responds to and that leaves its document unchanged.
-    pub(super) fn question(&mut self, replica: &Replica) -> Message {
+    pub(super) fn document_probe(&mut self, replica: &Replica) -> Message {
         if !self.is_incomplete() {
             self.expect_recheck();
             return Self::probe();
         }
-        self.is_questioned = true;
+        self.is_probed = true;
         // A device responds to empty heads with its own heads. The filter lists all known changes, so that
         // none is sent again.
         let have = vec![replica.filter_since(&[], Some(replica.replaced()))];
@@ -231,56 +232,57 @@ impl Exchange {
     ///
     /// `replica` must already contain the message's changes. The reply is accurate only once everything that
     /// the replica currently holds is committed, and must not be sent earlier.
-    pub(super) fn answer(
+    pub(super) fn reply(
         &mut self,
         replica: &Replica,
-        said: &Announcement,
+        announcement: &Announcement,
         now: Instant,
     ) -> Option<Message> {
-        self.note_shared(replica, said);
-        let needs = self.needs(replica, said);
+        self.update_shared(replica, announcement);
+        let needs = self.needs(replica, announcement);
         if needs.hashes.is_empty() {
-            return self.confirm(replica, said, now);
+            return self.confirm(replica, announcement, now);
         }
-        let mut start_over = needs.replaced;
-        if said.brought == 0 && self.asked == needs.hashes {
-            self.fruitless += 1;
+        let mut restart = needs.replaced;
+        if announcement.new_changes == 0 && self.requested == needs.hashes {
+            self.stalled_replies += 1;
         } else {
-            self.fruitless = 0;
+            self.stalled_replies = 0;
         }
-        if self.fruitless > FRUITLESS_BEFORE_RESET {
-            if self.asked_at.is_some_and(|at| now.duration_since(at) < ASK_AGAIN_AFTER) {
+        if self.stalled_replies > STALLED_REPLIES_BEFORE_RESET {
+            if self.requested_at.is_some_and(|at| now.duration_since(at) < REQUEST_RETRY_DELAY) {
                 return None;
             }
-            start_over = true;
-        } else if self.fruitless == FRUITLESS_BEFORE_RESET {
-            start_over = true;
+            restart = true;
+        } else if self.stalled_replies == STALLED_REPLIES_BEFORE_RESET {
+            restart = true;
         }
-        self.asked.clone_from(&needs.hashes);
-        self.asked_at = Some(now);
-        self.answered = None;
-        if start_over {
+        self.requested.clone_from(&needs.hashes);
+        self.requested_at = Some(now);
+        self.last_reply = None;
+        if restart {
             // Empty heads make the device reset its record of the changes that it has sent.
             let known = (!needs.replaced).then_some(replica.replaced());
             let have = replica.filter_since(&[], known);
             return Some(message(Vec::new(), needs.hashes, vec![have]));
         }
         // As in Automerge, a device needs no filter if ancestors are requested by hash.
-        let only_heads = needs.hashes.iter().all(|hash| said.heads.binary_search(hash).is_ok());
+        let only_heads =
+            needs.hashes.iter().all(|hash| announcement.heads.binary_search(hash).is_ok());
         let have = if only_heads { vec![self.have(replica)] } else { Vec::new() };
         Some(message(self.shared.clone(), needs.hashes, have))
     }
 
     /// Updates the shared heads from the device's announcement.
-    fn note_shared(&mut self, replica: &Replica, said: &Announcement) {
+    fn update_shared(&mut self, replica: &Replica, announcement: &Announcement) {
         // A device that has lost the shared heads reports that with an empty summary. Sending the same heads
         // again would get the same response indefinitely.
-        if said.is_reset() {
+        if announcement.is_reset() {
             self.shared.clear();
         }
         let known: Vec<ChangeHash> =
-            said.heads.iter().filter(|hash| replica.knows(hash)).copied().collect();
-        if known.len() == said.heads.len() {
+            announcement.heads.iter().filter(|hash| replica.knows(hash)).copied().collect();
+        if known.len() == announcement.heads.len() {
             self.shared = known;
         } else {
             self.shared =
@@ -289,27 +291,34 @@ impl Exchange {
     }
 
     /// Builds the reply for a device that has no new changes.
-    fn confirm(&mut self, replica: &Replica, said: &Announcement, now: Instant) -> Option<Message> {
-        self.asked.clear();
-        self.fruitless = 0;
+    fn confirm(
+        &mut self,
+        replica: &Replica,
+        announcement: &Announcement,
+        now: Instant,
+    ) -> Option<Message> {
+        self.requested.clear();
+        self.stalled_replies = 0;
         self.orphans.clear();
-        let is_questioned = std::mem::take(&mut self.is_questioned);
+        let is_probed = std::mem::take(&mut self.is_probed);
         let is_rechecked = std::mem::take(&mut self.is_rechecked);
-        let previous = self.answered.take();
-        let told_at =
-            previous.as_ref().filter(|(heads, _)| *heads == said.heads).map(|(_, at)| *at);
-        let was_just_told = told_at.is_some_and(|at| now.duration_since(at) < TELL_AGAIN_AFTER);
-        self.answered = Some((said.heads.clone(), now));
+        let previous = self.last_reply.take();
+        let confirmed_at =
+            previous.as_ref().filter(|(heads, _)| *heads == announcement.heads).map(|(_, at)| *at);
+        let was_just_confirmed =
+            confirmed_at.is_some_and(|at| now.duration_since(at) < CONFIRMATION_INTERVAL_MIN);
+        self.last_reply = Some((announcement.heads.clone(), now));
         // Devices that respond in batches (peat-mesh rc.53 and later) replace a channel that doesn't confirm.
-        if said.carried_changes || said.is_listed && is_rechecked {
+        if announcement.carried_changes || announcement.is_listed && is_rechecked {
             return Some(message(self.shared.clone(), Vec::new(), vec![self.have(replica)]));
         }
-        if said.is_reset() && (told_at.is_some() || is_rechecked && previous.is_none()) {
+        if announcement.is_reset() && (confirmed_at.is_some() || is_rechecked && previous.is_none())
+        {
             // The device is parked. Counting this as a confirmation keeps its echo from triggering one.
             return None;
         }
-        if is_questioned || was_just_told || said.is_listed {
-            self.answered = previous;
+        if is_probed || was_just_confirmed || announcement.is_listed {
+            self.last_reply = previous;
             return None;
         }
         Some(parking(self.shared.clone()))
@@ -323,8 +332,8 @@ impl Exchange {
     }
 
     /// Returns the first missing hash on each path back from the device's heads.
-    fn needs(&self, replica: &Replica, said: &Announcement) -> Needs {
-        let Announcement { heads, is_wanted, .. } = said;
+    fn needs(&self, replica: &Replica, announcement: &Announcement) -> Needs {
+        let Announcement { heads, is_wanted, .. } = announcement;
         if !is_wanted && heads.iter().all(|head| replica.knows(head)) {
             return Needs { hashes: Vec::new(), replaced: false };
         }
@@ -399,7 +408,7 @@ mod tests {
             heads: message.heads,
             have: message.have,
             carried_changes: !message.changes.is_empty(),
-            brought: 0,
+            new_changes: 0,
             is_listed: false,
             is_wanted: false,
         };
@@ -407,10 +416,10 @@ mod tests {
         for is_probed in [true, false] {
             let mut exchange = Exchange::default();
             let ours = if is_probed {
-                exchange.question(&replica)
+                exchange.document_probe(&replica)
             } else {
                 let offer = device.sync().generate_sync_message(&mut State::new()).unwrap();
-                let confirmation = exchange.answer(&replica, &report(offer), start).unwrap();
+                let confirmation = exchange.reply(&replica, &report(offer), start).unwrap();
                 assert_eq!(confirmation.heads, device.get_heads());
                 confirmation
             };
@@ -421,7 +430,7 @@ mod tests {
                 let push = device.sync().generate_sync_message(&mut state);
                 let push = report(push.expect("having nothing to send counts as a failure"));
                 let now = start + Duration::from_secs(seconds);
-                assert_eq!(exchange.answer(&replica, &push, now), None, "the exchange must end");
+                assert_eq!(exchange.reply(&replica, &push, now), None, "the exchange must end");
             }
         }
     }

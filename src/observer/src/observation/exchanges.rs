@@ -10,10 +10,10 @@ use peat_gateway_state::space::ReadError;
 
 use super::exchange::{Announcement, Exchange};
 use super::rejections::classify;
-use super::versions::{OVERTAKING_MAX, Origin, Transport, VersionError};
+use super::versions::{Origin, REORDER_WINDOW, Transport, VersionError};
 use super::{LinkId, LinkState, Observation, SyncReply};
 use crate::document::chunks;
-use crate::document::replica::{AbsorbError, Replica, causal_order};
+use crate::document::replica::{ApplyError, Replica, causal_order};
 use crate::journal::Journal;
 use crate::reply::Urgency;
 
@@ -21,7 +21,7 @@ use crate::reply::Urgency;
 /// the filters in the next replies larger.
 const EXCHANGES_MAX: usize = 200_000;
 /// Maximum number of documents per round of reminders.
-const REMINDED_MAX: usize = 256;
+const REMINDERS_MAX: usize = 256;
 /// Describes a device that ignores requests for a deleted document, as the peat-mesh library does.
 const WITHHELD: &str = "the device wrote the document after its deletion, but won't send it while it has the \
                         tombstone; it arrives when the tombstone expires, or write it under another key";
@@ -31,13 +31,13 @@ impl<J: Journal> Observation<J> {
     ///
     /// # Errors
     /// The committed state can't be read. The formation must restart.
-    pub(crate) fn question(&mut self, link: LinkId) -> Result<bool, ReadError> {
+    pub(crate) fn probe_device(&mut self, link: LinkId) -> Result<bool, ReadError> {
         let known = self.links.get(&link).and_then(|state| {
             let known = state.known.as_ref().filter(|key| !state.rechecks.has_tombstone(key));
-            state.rechecks.lasting_anchor().or(known).cloned()
+            state.rechecks.permanent_anchor().or(known).cloned()
         });
         match known {
-            Some(document) => self.question_about(link, document),
+            Some(document) => self.probe_document(link, document),
             None => Ok(false),
         }
     }
@@ -45,18 +45,19 @@ impl<J: Journal> Observation<J> {
     /// Requests changes again that a device has announced but not sent.
     ///
     /// # Errors
-    /// As [`Observation::question`].
+    /// As [`Observation::probe_device`].
     pub(crate) fn remind(&mut self, link: LinkId) -> Result<(), ReadError> {
         let Some(state) = self.links.get(&link) else { return Ok(()) };
-        let owed = state.exchanges.iter().filter(|(_, exchange)| exchange.is_incomplete());
-        let owed: Vec<DocumentKey> = owed.map(|(key, _)| key.clone()).take(REMINDED_MAX).collect();
-        for document in owed {
-            self.question_about(link, document)?;
+        let outstanding = state.exchanges.iter().filter(|(_, exchange)| exchange.is_incomplete());
+        let outstanding: Vec<DocumentKey> =
+            outstanding.map(|(key, _)| key.clone()).take(REMINDERS_MAX).collect();
+        for document in outstanding {
+            self.probe_document(link, document)?;
         }
         Ok(())
     }
 
-    fn question_about(&mut self, link: LinkId, document: DocumentKey) -> Result<bool, ReadError> {
+    fn probe_document(&mut self, link: LinkId, document: DocumentKey) -> Result<bool, ReadError> {
         let Some(mut replica) = self.replica(&document, Instant::now())? else { return Ok(false) };
         if replica.is_deleted() {
             let exchanges = self.links.get(&link).map(|state| &state.exchanges);
@@ -66,13 +67,13 @@ impl<J: Journal> Observation<J> {
             }
             self.record_gap(GapReason::DocumentRejected, link, Some(document.as_str()), WITHHELD);
         }
-        self.complete(&document, &mut replica)?;
+        self.load_replaced_hashes(&document, &mut replica)?;
         let mut exchange = self.take_exchange(link, &document);
-        let payload = exchange.question(&replica).encode().into();
+        let payload = exchange.document_probe(&replica).encode().into();
         self.put_exchange(link, &document, exchange);
-        let urgency = Urgency::Now;
-        let answer = SyncReply { link, document: document.clone(), payload, urgency };
-        self.answer_when_committed(replica.newest_ticket, answer);
+        let urgency = Urgency::Urgent;
+        let reply = SyncReply { link, document: document.clone(), payload, urgency };
+        self.reply_when_committed(replica.newest_ticket, reply);
         let expects_response = !replica.is_deleted();
         self.replicas.put(document, replica, self.committed);
         Ok(expects_response)
@@ -84,20 +85,20 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Loads the hashes of all committed changes into a replica that lacks them.
-    pub(super) fn complete(
+    pub(super) fn load_replaced_hashes(
         &self,
         document: &DocumentKey,
         replica: &mut Replica,
     ) -> Result<(), ReadError> {
-        if replica.misses_replaced() {
+        if replica.needs_replaced_hashes() {
             let hashes = self.journal.change_hashes(&self.org, &self.app, document)?;
-            replica.note_committed(&hashes);
+            replica.record_committed(&hashes);
         }
         Ok(())
     }
 
     /// Handles a sync message. Returns whether the replica may be kept.
-    pub(super) fn take_sync(
+    pub(super) fn process_sync(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
@@ -105,20 +106,20 @@ impl<J: Journal> Observation<J> {
         is_listed: bool,
     ) -> Result<bool, VersionError> {
         let Origin { link, document, now, .. } = origin;
-        let Ok(mut message) = chunks::guarded(|| Message::decode(payload)) else {
+        let Ok(mut message) = chunks::catch_panic(|| Message::decode(payload)) else {
             self.malformed(link);
             return Ok(true);
         };
         let mut changes = match chunks::changes_of(&message) {
             Ok(changes) => changes,
             Err(error) => {
-                self.refuse(link, document, &error, now);
+                self.reject_message(link, document, &error, now);
                 return Ok(true);
             }
         };
         let mut exchange = self.take_exchange(link, document);
         let carried_changes = !message.changes.is_empty();
-        let brought = changes
+        let new_changes = changes
             .iter()
             .filter(|change| {
                 let hash = change.hash();
@@ -128,19 +129,19 @@ impl<J: Journal> Observation<J> {
         changes.extend(exchange.take_orphans());
         // An unrelated history is buffered until it is complete, because a merge would pick every value
         // arbitrarily. The changes of a latest-only document are buffered too, and become one snapshot.
-        let waits = |change: &mut Change| {
+        let is_buffered = |change: &mut Change| {
             let is_other_root = change.deps().is_empty() && !replica.is_new();
             !replica.holds(&change.hash())
                 && (is_other_root || origin.transport == Transport::Snapshot)
         };
-        exchange.keep_orphans(changes.extract_if(.., waits).collect());
+        exchange.keep_orphans(changes.extract_if(.., is_buffered).collect());
         let (ready, orphans) = causal_order(changes, |hash| replica.holds(hash));
         exchange.keep_orphans(orphans);
-        let (events, failure) = replica.absorb(ready);
+        let (events, failure) = replica.apply_all(ready);
         self.enqueue(link, document, replica, events);
         match failure {
             None => {}
-            Some(AbsorbError::Invalid(reason)) => {
+            Some(ApplyError::Invalid(reason)) => {
                 tracing::debug!(reason, %document, "failed to apply change");
                 self.malformed(link);
                 // Automerge may have applied part of the message, so the replica is rebuilt from
@@ -148,42 +149,42 @@ impl<J: Journal> Observation<J> {
                 self.put_exchange(link, document, exchange);
                 return Ok(replica.newest_ticket > self.committed);
             }
-            Some(error @ (AbsorbError::TooLarge(_) | AbsorbError::Unfolds(_))) => {
-                self.leave_alone(link, document, classify(&error), &error.to_string(), now);
+            Some(error @ (ApplyError::TooLarge(_) | ApplyError::DecodeLimit(_))) => {
+                self.hold_for_link(link, document, classify(&error), &error.to_string(), now);
                 self.put_exchange(link, document, exchange);
                 return Ok(true);
             }
-            Some(error @ AbsorbError::Outgrown { .. }) => return Err(error.into()),
+            Some(error @ ApplyError::EventTooLarge { .. }) => return Err(error.into()),
         }
         message.heads.sort_unstable();
-        let mut is_wanted = self.take_heads(origin, replica, &message.heads)?;
+        let mut is_wanted = self.process_heads(origin, replica, &message.heads)?;
         if is_wanted && let Some(version) = exchange.assemble(replica, &message.heads) {
-            self.take_version(origin, replica, version?)?;
+            self.process_version(origin, replica, version?)?;
             is_wanted = false;
         }
         if replica.is_deleted() && !is_wanted {
             return Ok(true);
         }
-        let said = Announcement {
+        let announcement = Announcement {
             heads: std::mem::take(&mut message.heads),
             have: std::mem::take(&mut message.have),
             carried_changes,
-            brought,
+            new_changes,
             is_listed,
             is_wanted,
         };
         let is_rechecked = exchange.is_rechecked();
-        let answer = exchange.answer(replica, &said, now);
-        let is_owed = is_rechecked || said.carried_changes || exchange.is_incomplete();
+        let reply = exchange.reply(replica, &announcement, now);
+        let is_urgent = is_rechecked || announcement.carried_changes || exchange.is_incomplete();
         // An announcement that was overtaken by the tombstone refers to changes that will never arrive.
-        if !replica.is_deleted() || self.deleted_for(document, replica)? > OVERTAKING_MAX {
+        if !replica.is_deleted() || self.deleted_for(document, replica)? > REORDER_WINDOW {
             self.put_exchange(link, document, exchange);
         }
-        if let Some(message) = answer {
-            let urgency = if is_owed { Urgency::Now } else { Urgency::Courtesy };
+        if let Some(message) = reply {
+            let urgency = if is_urgent { Urgency::Urgent } else { Urgency::Optional };
             let payload = message.encode().into();
-            let answer = SyncReply { link, document: document.clone(), payload, urgency };
-            self.answer_when_committed(replica.newest_ticket, answer);
+            let reply = SyncReply { link, document: document.clone(), payload, urgency };
+            self.reply_when_committed(replica.newest_ticket, reply);
         }
         Ok(true)
     }
@@ -191,7 +192,7 @@ impl<J: Journal> Observation<J> {
     pub(super) fn take_exchange(&mut self, link: LinkId, document: &DocumentKey) -> Exchange {
         let Some(state) = self.links.get_mut(&link) else { return Exchange::default() };
         let Some(exchange) = state.exchanges.remove(document) else {
-            return Exchange::new(state.orphan_room.clone());
+            return Exchange::new(state.orphan_budget.clone());
         };
         state.incomplete -= u64::from(exchange.is_incomplete());
         exchange

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use peat_gateway_state::ids::DocumentKey;
 
 /// Initial and maximum backoff before retrying a document that can't be journaled.
-const HELD_FOR: Duration = Duration::from_secs(60);
-const HELD_FOR_MAX: Duration = Duration::from_secs(600);
+const HOLD_DURATION_MIN: Duration = Duration::from_secs(60);
+const HOLD_DURATION_MAX: Duration = Duration::from_secs(600);
 /// Maximum number of tracked documents. At the limit, all holds are cleared and the documents are retried.
 const HELD_MAX: usize = 10_000;
 
@@ -18,7 +18,7 @@ pub(super) struct HeldDocuments(HashMap<DocumentKey, Hold>);
 #[derive(Clone, Copy)]
 struct Hold {
     until: Instant,
-    lasts: Duration,
+    duration: Duration,
     /// Whether the document must be requested from devices once the hold expires.
     is_missed: bool,
 }
@@ -36,8 +36,9 @@ impl HeldDocuments {
             self.0.clear();
         }
         let before = self.0.get(document).copied();
-        let lasts = before.map_or(HELD_FOR, |hold| (hold.lasts * 2).min(HELD_FOR_MAX));
-        self.0.insert(document.clone(), Hold { until: now + lasts, lasts, is_missed: true });
+        let duration =
+            before.map_or(HOLD_DURATION_MIN, |hold| (hold.duration * 2).min(HOLD_DURATION_MAX));
+        self.0.insert(document.clone(), Hold { until: now + duration, duration, is_missed: true });
         before.is_none()
     }
 
@@ -62,9 +63,9 @@ mod tests {
         let (mut held, key) = (HeldDocuments::default(), DocumentKey::from_trusted("docs:1"));
         let mut now = Instant::now();
         assert!(held.hold(&key, now));
-        for pause in [HELD_FOR, HELD_FOR * 2, HELD_FOR * 4] {
+        for delay in [HOLD_DURATION_MIN, HOLD_DURATION_MIN * 2, HOLD_DURATION_MIN * 4] {
             assert!(held.contains(&key, now) && !held.take_missed(now));
-            now += pause;
+            now += delay;
             assert!(!held.contains(&key, now) && held.take_missed(now) && !held.take_missed(now));
             assert!(!held.hold(&key, now), "a hold is logged only once");
         }

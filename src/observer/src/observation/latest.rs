@@ -17,7 +17,7 @@ use crate::reply::LinkId;
 /// peat-mesh versions, a document reaches this size after about 200 changes.
 pub(super) const LARGE_BYTES: usize = 8 << 10;
 /// The delay after decoding a large snapshot, as a multiple of the decoding time.
-const REST_FACTOR: u32 = 3;
+const DELAY_FACTOR: u32 = 3;
 /// Maximum total size of deferred snapshots. Any further one is decoded immediately, blocking its link.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
@@ -26,13 +26,13 @@ pub(super) struct DeferredSnapshots {
     waiting: HashMap<(DocumentKey, LinkId), Bytes>,
     order: VecDeque<(DocumentKey, LinkId)>,
     bytes: usize,
-    rests_until: Instant,
+    deferred_until: Instant,
 }
 
 impl Default for DeferredSnapshots {
     fn default() -> Self {
         let (waiting, order) = (HashMap::new(), VecDeque::new());
-        Self { waiting, order, bytes: 0, rests_until: Instant::now() }
+        Self { waiting, order, bytes: 0, deferred_until: Instant::now() }
     }
 }
 
@@ -45,39 +45,40 @@ impl DeferredSnapshots {
         payload: Bytes,
         now: Instant,
     ) -> Option<Bytes> {
-        let place = (document.clone(), link);
-        if let Some(older) = self.waiting.remove(&place) {
+        let slot = (document.clone(), link);
+        if let Some(older) = self.waiting.remove(&slot) {
             self.bytes -= older.len();
-        } else if payload.len() < LARGE_BYTES || now >= self.rests_until && self.order.is_empty() {
+        } else if payload.len() < LARGE_BYTES || now >= self.deferred_until && self.order.is_empty()
+        {
             return Some(payload);
         } else {
-            self.order.push_back(place.clone());
+            self.order.push_back(slot.clone());
         }
         if self.bytes + payload.len() > WAITING_BYTES_MAX {
-            self.order.retain(|waiting| *waiting != place);
+            self.order.retain(|waiting| *waiting != slot);
             return Some(payload);
         }
         self.bytes += payload.len();
-        self.waiting.insert(place, payload);
+        self.waiting.insert(slot, payload);
         None
     }
 
     /// Records how long decoding a large snapshot took.
-    pub(super) fn has_read(&mut self, took: Duration, now: Instant) {
-        self.rests_until = now + took * REST_FACTOR;
+    pub(super) fn record_decode_time(&mut self, took: Duration, now: Instant) {
+        self.deferred_until = now + took * DELAY_FACTOR;
     }
 
     /// Returns when the next snapshot may be decoded, or `None` if none is deferred.
     pub(super) fn due(&self) -> Option<Instant> {
-        (!self.order.is_empty()).then_some(self.rests_until)
+        (!self.order.is_empty()).then_some(self.deferred_until)
     }
 
     /// Removes and returns the oldest deferred snapshot.
     pub(super) fn take(&mut self) -> Option<(LinkId, DocumentKey, Bytes)> {
-        let place = self.order.pop_front()?;
-        let payload = self.waiting.remove(&place)?;
+        let slot = self.order.pop_front()?;
+        let payload = self.waiting.remove(&slot)?;
         self.bytes -= payload.len();
-        let (document, link) = place;
+        let (document, link) = slot;
         Some((link, document, payload))
     }
 
@@ -107,7 +108,7 @@ mod tests {
             (DeferredSnapshots::default(), Instant::now() + Duration::from_secs(1));
         let key = |name: &str| DocumentKey::from_trusted(format!("platforms:{name}"));
         assert!(latest.offer(1, &key("a"), state(1), now).is_some(), "nothing was read before");
-        latest.has_read(Duration::from_millis(10), now);
+        latest.record_decode_time(Duration::from_millis(10), now);
         assert_eq!(latest.due(), None);
         for fill in 2..5 {
             assert!(latest.offer(1, &key("a"), state(fill), now).is_none());
@@ -123,7 +124,7 @@ mod tests {
     #[test]
     fn snapshot_over_the_buffer_limit_is_decoded_immediately() {
         let (mut latest, now) = (DeferredSnapshots::default(), Instant::now());
-        latest.has_read(Duration::from_secs(9), now);
+        latest.record_decode_time(Duration::from_secs(9), now);
         let large = Bytes::from(vec![0; WAITING_BYTES_MAX]);
         let key = DocumentKey::from_trusted("platforms:a".to_owned());
         assert!(latest.offer(1, &key, large.clone(), now).is_none());

@@ -54,10 +54,10 @@ use replicas::Replicas;
 use versions::{Origin, Transport, VersionError};
 
 /// Maximum number of items waiting for the pipeline. At the limit, no frames are read from the links.
-const ITEMS_LEFT_MAX: usize = 256;
+const QUEUED_ITEMS_MAX: usize = 256;
 /// Maximum total size of the items waiting for the pipeline. The last message may exceed the limit by its
 /// own size.
-const ITEMS_LEFT_BYTES_MAX: usize = 64 << 20;
+const QUEUED_BYTES_MAX: usize = 64 << 20;
 /// How long after connecting a device still pushes its backlog, in frames that look like live writes.
 const BACKLOG_PERIOD: Duration = Duration::from_secs(10);
 /// Collections whose documents expire on the devices. Probing an expired document would recreate it as an
@@ -73,22 +73,22 @@ pub(crate) struct Observation<J> {
     metrics: Metrics,
     replicas: Replicas,
     links: HashMap<LinkId, LinkState>,
-    orphan_room: OrphanBudget,
+    orphan_budget: OrphanBudget,
     waiting: PendingReplies,
     held: HeldDocuments,
     newest_ticket: u64,
     committed: u64,
     /// Input pauses until this ticket is committed, because a dropped replica held uncommitted
     /// changes and can't be rebuilt earlier.
-    settled_first: u64,
+    paused_until_ticket: u64,
     items: VecDeque<Item>,
     items_bytes: usize,
-    answers: Vec<SyncReply>,
+    replies: Vec<SyncReply>,
     closing: Vec<LinkId>,
     latest: DeferredSnapshots,
     holdings: Holdings,
     /// The number of new changes from each link.
-    news: HashMap<LinkId, u64>,
+    change_counts: HashMap<LinkId, u64>,
 }
 
 struct LinkState {
@@ -103,8 +103,8 @@ struct LinkState {
     rechecks: Rechecks,
     malformed: u32,
     /// Documents for which the device sent input that was rejected.
-    refused: HeldDocuments,
-    orphan_room: OrphanBudget,
+    rejected: HeldDocuments,
+    orphan_budget: OrphanBudget,
 }
 
 impl<J: Journal> Observation<J> {
@@ -117,19 +117,19 @@ impl<J: Journal> Observation<J> {
             metrics,
             replicas: Replicas::default(),
             links: HashMap::new(),
-            orphan_room: OrphanBudget::default(),
+            orphan_budget: OrphanBudget::default(),
             waiting: PendingReplies::default(),
             held: HeldDocuments::default(),
             newest_ticket: 0,
             committed: 0,
-            settled_first: 0,
+            paused_until_ticket: 0,
             items: VecDeque::new(),
             items_bytes: 0,
-            answers: Vec::new(),
+            replies: Vec::new(),
             closing: Vec::new(),
             latest: DeferredSnapshots::default(),
             holdings: Holdings::default(),
-            news: HashMap::new(),
+            change_counts: HashMap::new(),
         }
     }
 
@@ -143,8 +143,8 @@ impl<J: Journal> Observation<J> {
             known: None,
             rechecks: Rechecks::default(),
             malformed: 0,
-            refused: HeldDocuments::default(),
-            orphan_room: self.orphan_room.of_another_link(),
+            rejected: HeldDocuments::default(),
+            orphan_budget: self.orphan_budget.of_another_link(),
         };
         self.links.insert(link, state);
     }
@@ -157,8 +157,8 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Returns and resets the number of new changes from each link.
-    pub(crate) fn take_news(&mut self) -> HashMap<LinkId, u64> {
-        std::mem::take(&mut self.news)
+    pub(crate) fn take_change_counts(&mut self) -> HashMap<LinkId, u64> {
+        std::mem::take(&mut self.change_counts)
     }
 
     /// Processes one document message from a link.
@@ -168,37 +168,37 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn take(
         &mut self,
         link: LinkId,
-        sighting: DocumentMessage,
+        message: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
-        let document = match sighting.key().map(DocumentKey::parse) {
+        let document = match message.key().map(DocumentKey::parse) {
             Ok(Ok(document)) => document,
             _ => {
-                self.reject_frame(link, &sighting);
+                self.reject_frame(link, &message);
                 return Ok(());
             }
         };
         let Some(state) = self.links.get_mut(&link) else { return Ok(()) };
-        match sighting {
-            DocumentMessage::Tombstone { .. } => state.rechecks.note_deleted(&document),
-            _ => state.rechecks.note_present(&document),
+        match message {
+            DocumentMessage::Tombstone { .. } => state.rechecks.record_deleted(&document),
+            _ => state.rechecks.record_present(&document),
         }
-        let is_held = state.refused.contains(&document, now) || self.held.contains(&document, now);
+        let is_held = state.rejected.contains(&document, now) || self.held.contains(&document, now);
         // Tombstones are still accepted: deletion fixes a held document, and a device announces it only once.
-        if is_held && !matches!(sighting, DocumentMessage::Tombstone { .. }) {
+        if is_held && !matches!(message, DocumentMessage::Tombstone { .. }) {
             return Ok(());
         }
         let device = state.peer;
         if let DocumentMessage::Snapshot { is_listed, .. }
-        | DocumentMessage::Sync { is_listed, .. } = sighting
+        | DocumentMessage::Sync { is_listed, .. } = message
         {
             let is_live = !is_listed && now >= state.connected_at + BACKLOG_PERIOD;
             let holding = self.holdings.mention(&document, (device, link), is_live);
-            if matches!(sighting, DocumentMessage::Snapshot { .. }) {
+            if matches!(message, DocumentMessage::Snapshot { .. }) {
                 holding.transport = Transport::Snapshot;
             }
         }
-        let sighting = match sighting {
+        let message = match message {
             DocumentMessage::Snapshot { key, payload, is_listed } => {
                 if self.is_current(&document, &payload)? {
                     self.holdings.of(&document, device).settle(Position::Current);
@@ -214,7 +214,7 @@ impl<J: Journal> Observation<J> {
                 if !EXPIRING.contains(&document.collection()) {
                     state.known = Some(document.clone());
                 }
-                sighting
+                message
             }
             // Devices resend all their tombstones. Loading a replica for each would evict the replicas of
             // live documents.
@@ -224,26 +224,26 @@ impl<J: Journal> Observation<J> {
                 if self.journal.knows_event(&self.org, &self.app, &id)? {
                     return Ok(());
                 }
-                sighting
+                message
             }
-            DocumentMessage::Malformed(_) => sighting,
+            DocumentMessage::Malformed(_) => message,
         };
-        self.take_about(link, &document, sighting, now)
+        self.process_message(link, &document, message, now)
     }
 
     /// Processes a message about a document that isn't on hold.
-    fn take_about(
+    fn process_message(
         &mut self,
         link: LinkId,
         document: &DocumentKey,
-        sighting: DocumentMessage,
+        message: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
         let Some(replica) = self.replica(document, now)? else { return Ok(()) };
         // Automerge may panic on untrusted input. The closure owns the replica, so a half-changed
         // replica is dropped.
         let taken = catch_unwind(AssertUnwindSafe(|| {
-            self.take_with(link, document, replica, sighting, now)
+            self.apply_message(link, document, replica, message, now)
         }));
         match taken {
             Ok(Ok(Some(replica))) => {
@@ -253,7 +253,7 @@ impl<J: Journal> Observation<J> {
             Ok(Err(error)) => return Err(error),
             Err(_) => {
                 let detail = "Automerge panicked on the input";
-                self.spoilt(link, document, GapReason::DocumentRejected, detail, now);
+                self.discard_replica(link, document, GapReason::DocumentRejected, detail, now);
             }
         }
         Ok(())
@@ -269,7 +269,7 @@ impl<J: Journal> Observation<J> {
             return Ok(Some(replica));
         }
         let stored = self.journal.stored_document(&self.org, &self.app, document)?;
-        match chunks::guarded(|| Replica::load(stored)) {
+        match chunks::catch_panic(|| Replica::load(stored)) {
             Ok(replica) => Ok(Some(replica)),
             Err(error) => {
                 self.hold(document, &error.to_string(), now);
@@ -282,8 +282,8 @@ impl<J: Journal> Observation<J> {
     /// reported as failed.
     pub(crate) fn committed(&mut self, ticket: u64) {
         self.committed = self.committed.max(ticket);
-        while let Some(answer) = self.waiting.take(self.committed) {
-            self.answers.push(answer);
+        while let Some(reply) = self.waiting.take(self.committed) {
+            self.replies.push(reply);
         }
     }
 
@@ -303,7 +303,7 @@ impl<J: Journal> Observation<J> {
             .map(|(link, _)| *link)
             .collect();
         self.forget_exchanges(document);
-        self.settled_first = self.newest_ticket;
+        self.paused_until_ticket = self.newest_ticket;
         self.closing.extend(involved);
     }
 
@@ -321,14 +321,14 @@ impl<J: Journal> Observation<J> {
 
     /// Whether there is capacity to process more messages.
     pub(crate) fn has_room(&self) -> bool {
-        self.committed >= self.settled_first
-            && self.items.len() < ITEMS_LEFT_MAX
-            && self.items_bytes < ITEMS_LEFT_BYTES_MAX
+        self.committed >= self.paused_until_ticket
+            && self.items.len() < QUEUED_ITEMS_MAX
+            && self.items_bytes < QUEUED_BYTES_MAX
     }
 
     /// Takes the replies that are ready to send.
-    pub(crate) fn take_answers(&mut self) -> Vec<SyncReply> {
-        std::mem::take(&mut self.answers)
+    pub(crate) fn take_replies(&mut self) -> Vec<SyncReply> {
+        std::mem::take(&mut self.replies)
     }
 
     /// Takes the links that must be closed.
@@ -338,7 +338,7 @@ impl<J: Journal> Observation<J> {
 
     /// Whether any reply is waiting for a commit.
     #[cfg(test)]
-    pub(crate) fn waits(&self) -> bool {
+    pub(crate) fn has_pending_replies(&self) -> bool {
         !self.waiting.is_empty()
     }
 
@@ -352,19 +352,19 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Processes a message. Returns the replica, or `None` if it must be discarded.
-    fn take_with(
+    fn apply_message(
         &mut self,
         link: LinkId,
         document: &DocumentKey,
         mut replica: Replica,
-        sighting: DocumentMessage,
+        message: DocumentMessage,
         now: Instant,
     ) -> Result<Option<Replica>, ReadError> {
         let Some(device) = self.links.get(&link).map(|state| state.peer) else {
             return Ok(Some(replica));
         };
         let origin = |transport| Origin { link, device, document, transport, now };
-        let is_kept = match sighting {
+        let is_kept = match message {
             DocumentMessage::Tombstone { deleted_by, payload, .. } => {
                 let hash = event::tombstone_hash(&payload);
                 if self.is_new(document, EventKind::Tombstone, hash, &mut replica)? {
@@ -377,12 +377,12 @@ impl<J: Journal> Observation<J> {
                 Ok(true)
             }
             DocumentMessage::Snapshot { payload, .. } => self
-                .take_snapshot(origin(Transport::Snapshot), &mut replica, &payload)
+                .process_snapshot(origin(Transport::Snapshot), &mut replica, &payload)
                 .map(|()| true),
             DocumentMessage::Sync { payload, is_listed, .. } => {
-                self.complete(document, &mut replica)?;
+                self.load_replaced_hashes(document, &mut replica)?;
                 let transport = self.holdings.of(document, device).transport;
-                self.take_sync(origin(transport), &mut replica, &payload, is_listed)
+                self.process_sync(origin(transport), &mut replica, &payload, is_listed)
             }
             DocumentMessage::Malformed(_) => Ok(true),
         };
@@ -390,18 +390,18 @@ impl<J: Journal> Observation<J> {
             Ok(is_kept) => Ok(is_kept.then_some(replica)),
             Err(VersionError::Read(error)) => Err(error),
             Err(VersionError::Absorb(error)) => {
-                self.spoilt(link, document, classify(&error), &error.to_string(), now);
+                self.discard_replica(link, document, classify(&error), &error.to_string(), now);
                 Ok(None)
             }
         }
     }
 
     /// Sends a reply immediately, or holds it until `ticket` is committed.
-    fn answer_when_committed(&mut self, ticket: u64, answer: SyncReply) {
+    fn reply_when_committed(&mut self, ticket: u64, reply: SyncReply) {
         if ticket <= self.committed {
-            self.answers.push(answer);
+            self.replies.push(reply);
         } else {
-            self.waiting.keep(ticket, answer);
+            self.waiting.keep(ticket, reply);
         }
     }
 
@@ -413,7 +413,7 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         mut events: Vec<NewEvent>,
     ) {
-        *self.news.entry(link).or_default() += events.len() as u64;
+        *self.change_counts.entry(link).or_default() += events.len() as u64;
         if !events.is_empty() && !replica.is_deleted() {
             self.recheck_changed(link, document, Instant::now());
         }
@@ -454,6 +454,6 @@ impl<J: Journal> Observation<J> {
         if replica.has_event(&id) || self.journal.knows_event(&self.org, &self.app, &id)? {
             return Ok(false);
         }
-        Ok(replica.note_event(id))
+        Ok(replica.record_event(id))
     }
 }

@@ -16,34 +16,34 @@ const PER_DOCUMENT_MAX: usize = 2;
 #[derive(Default)]
 pub(super) struct PendingReplies {
     /// The replies, ordered by the ticket that each waits for.
-    answers: BTreeMap<(u64, LinkId, DocumentKey), (Bytes, Urgency)>,
+    replies: BTreeMap<(u64, LinkId, DocumentKey), (Bytes, Urgency)>,
     tickets: HashMap<LinkId, HashMap<DocumentKey, Vec<u64>>>,
 }
 
 impl PendingReplies {
     /// Holds a reply until `ticket` is committed.
-    pub(super) fn keep(&mut self, ticket: u64, answer: SyncReply) {
-        let SyncReply { link, document, payload, mut urgency } = answer;
+    pub(super) fn keep(&mut self, ticket: u64, reply: SyncReply) {
+        let SyncReply { link, document, payload, mut urgency } = reply;
         let tickets = self.tickets.entry(link).or_default().entry(document.clone()).or_default();
         if tickets.last() != Some(&ticket) {
             if tickets.len() == PER_DOCUMENT_MAX
                 && let Some(newest) = tickets.pop()
-                && let Some((_, before)) = self.answers.remove(&(newest, link, document.clone()))
+                && let Some((_, before)) = self.replies.remove(&(newest, link, document.clone()))
             {
                 urgency = urgency.min(before);
             }
             tickets.push(ticket);
         }
-        let place = (ticket, link, document);
-        if let Some((_, before)) = self.answers.get(&place) {
+        let slot = (ticket, link, document);
+        if let Some((_, before)) = self.replies.get(&slot) {
             urgency = urgency.min(*before);
         }
-        self.answers.insert(place, (payload, urgency));
+        self.replies.insert(slot, (payload, urgency));
     }
 
     /// Removes and returns a reply whose ticket is at most `committed`.
     pub(super) fn take(&mut self, committed: u64) -> Option<SyncReply> {
-        let first = self.answers.first_entry().filter(|entry| entry.key().0 <= committed)?;
+        let first = self.replies.first_entry().filter(|entry| entry.key().0 <= committed)?;
         let ((ticket, link, document), (payload, urgency)) = first.remove_entry();
         if let Some(documents) = self.tickets.get_mut(&link)
             && let Some(tickets) = documents.get_mut(&document)
@@ -60,7 +60,7 @@ impl PendingReplies {
     pub(super) fn forget_document(&mut self, document: &DocumentKey) {
         for (link, documents) in &mut self.tickets {
             for ticket in documents.remove(document).into_iter().flatten() {
-                self.answers.remove(&(ticket, *link, document.clone()));
+                self.replies.remove(&(ticket, *link, document.clone()));
             }
         }
     }
@@ -69,7 +69,7 @@ impl PendingReplies {
     pub(super) fn forget_link(&mut self, link: LinkId) {
         for (document, tickets) in self.tickets.remove(&link).into_iter().flatten() {
             for ticket in tickets {
-                self.answers.remove(&(ticket, link, document.clone()));
+                self.replies.remove(&(ticket, link, document.clone()));
             }
         }
     }
@@ -77,6 +77,6 @@ impl PendingReplies {
     /// Whether no reply is pending.
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
-        self.answers.is_empty()
+        self.replies.is_empty()
     }
 }

@@ -77,7 +77,7 @@ impl Schedule {
 
 impl Rechecks {
     /// Records that the device has a document.
-    pub(super) fn note_present(&mut self, document: &DocumentKey) {
+    pub(super) fn record_present(&mut self, document: &DocumentKey) {
         if self.has_tombstone(document) {
             return;
         }
@@ -89,7 +89,7 @@ impl Rechecks {
     }
 
     /// Records that the device has a tombstone, and so ignores probes for the document.
-    pub(super) fn note_deleted(&mut self, document: &DocumentKey) {
+    pub(super) fn record_deleted(&mut self, document: &DocumentKey) {
         self.anchor.take_if(|anchor| anchor == document);
         if self.tombstones.len() >= TOMBSTONES_MAX {
             self.tombstones.clear();
@@ -103,7 +103,7 @@ impl Rechecks {
     }
 
     /// Returns the document for liveness probes, unless it expires.
-    pub(super) fn lasting_anchor(&self) -> Option<&DocumentKey> {
+    pub(super) fn permanent_anchor(&self) -> Option<&DocumentKey> {
         self.anchor.as_ref().filter(|anchor| !EXPIRING.contains(&anchor.collection()))
     }
 
@@ -226,9 +226,9 @@ mod tests {
     #[test]
     fn document_with_a_tombstone_is_never_used_for_liveness_probes() {
         let mut rechecks = Rechecks::default();
-        rechecks.note_present(&key(1));
-        rechecks.note_deleted(&key(1));
-        rechecks.note_present(&key(1));
+        rechecks.record_present(&key(1));
+        rechecks.record_deleted(&key(1));
+        rechecks.record_present(&key(1));
         assert_eq!(rechecks.anchor, None);
     }
 

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 use super::{LinkId, Observation, nesting};
 use crate::document::chunks::ChunkError;
-use crate::document::replica::{AbsorbError, Replica};
+use crate::document::replica::{ApplyError, Replica};
 use crate::document_message::DocumentMessage;
 use crate::gaps::FormationGaps;
 use crate::journal::Journal;
@@ -24,7 +24,7 @@ const KEY_PREFIX_CHARS: usize = 80;
 impl<J: Journal> Observation<J> {
     /// Rejects a device's message, and raises an alarm if it is too large. Other links keep syncing the
     /// document.
-    pub(super) fn refuse(
+    pub(super) fn reject_message(
         &mut self,
         link: LinkId,
         document: &DocumentKey,
@@ -32,7 +32,13 @@ impl<J: Journal> Observation<J> {
         now: Instant,
     ) {
         if matches!(error, ChunkError::TooLarge(_)) {
-            self.leave_alone(link, document, GapReason::DocumentTooLarge, &error.to_string(), now);
+            self.hold_for_link(
+                link,
+                document,
+                GapReason::DocumentTooLarge,
+                &error.to_string(),
+                now,
+            );
         } else {
             self.record_gap(
                 GapReason::DocumentRejected,
@@ -46,7 +52,7 @@ impl<J: Journal> Observation<J> {
 
     /// Puts the document on hold for a link whose changes invalidated the replica. Other links get a rebuilt
     /// replica.
-    pub(super) fn spoilt(
+    pub(super) fn discard_replica(
         &mut self,
         link: LinkId,
         document: &DocumentKey,
@@ -54,14 +60,14 @@ impl<J: Journal> Observation<J> {
         detail: &str,
         now: Instant,
     ) {
-        self.leave_alone(link, document, reason, detail, now);
-        self.settled_first = self.newest_ticket;
+        self.hold_for_link(link, document, reason, detail, now);
+        self.paused_until_ticket = self.newest_ticket;
         // The rebuilt replica may lack changes that the exchanges consider shared. Pending replies stay valid.
         self.links.values_mut().for_each(|state| state.forget(document));
     }
 
     /// Puts the document on hold for this link only.
-    pub(super) fn leave_alone(
+    pub(super) fn hold_for_link(
         &mut self,
         link: LinkId,
         document: &DocumentKey,
@@ -72,7 +78,7 @@ impl<J: Journal> Observation<J> {
         self.metrics.documents_unanswered.inc();
         self.gaps().record(reason, Some(document.as_str()), self.device_of(link), detail);
         let Some(state) = self.links.get_mut(&link) else { return };
-        if state.refused.hold(document, now) {
+        if state.rejected.hold(document, now) {
             tracing::error!(
                 org = %self.org, app = %self.app, %document, link, reason = detail,
                 "rejected a device's changes to a document; they remain in the mesh until this is resolved"
@@ -98,7 +104,7 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Whether documents on hold can be retried, which requires requesting them from devices again.
-    pub(crate) fn takes_again(&mut self, now: Instant) -> bool {
+    pub(crate) fn take_expired_holds(&mut self, now: Instant) -> bool {
         self.held.take_missed(now)
     }
 
@@ -108,13 +114,13 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Skips a frame that is malformed or has an invalid document key.
-    pub(super) fn reject_frame(&mut self, link: LinkId, sighting: &DocumentMessage) {
-        match sighting.key() {
+    pub(super) fn reject_frame(&mut self, link: LinkId, message: &DocumentMessage) {
+        match message.key() {
             Err(reason) => self.record_gap(GapReason::MalformedFrame, link, None, reason),
             Ok("") => {
                 self.record_gap(GapReason::MalformedFrame, link, None, "a document key is empty")
             }
-            Ok(key) if matches!(sighting, DocumentMessage::Tombstone { .. }) => {
+            Ok(key) if matches!(message, DocumentMessage::Tombstone { .. }) => {
                 self.gaps().clear_document(&abbreviate(key), |_, _| true);
             }
             Ok(key) => {
@@ -201,7 +207,7 @@ impl<J: Journal> Observation<J> {
     }
 
     /// Records or clears the gap of a device that has stopped pushing its writes.
-    pub(crate) fn note_pushing(&self, link: LinkId, is_pushing: bool) {
+    pub(crate) fn record_pushing(&self, link: LinkId, is_pushing: bool) {
         if is_pushing {
             self.gaps().clear(GapReason::DeviceNotPushing, self.device_of(link));
         } else {
@@ -249,12 +255,12 @@ fn abbreviate(key: &str) -> String {
 }
 
 /// Distinguishes size limits from other failures.
-pub(super) fn classify(error: &AbsorbError) -> GapReason {
+pub(super) fn classify(error: &ApplyError) -> GapReason {
     match error {
-        AbsorbError::TooLarge(_) | AbsorbError::Outgrown { .. } | AbsorbError::Unfolds(_) => {
+        ApplyError::TooLarge(_) | ApplyError::EventTooLarge { .. } | ApplyError::DecodeLimit(_) => {
             GapReason::DocumentTooLarge
         }
-        AbsorbError::Invalid(_) => GapReason::DocumentRejected,
+        ApplyError::Invalid(_) => GapReason::DocumentRejected,
     }
 }
 
@@ -269,14 +275,14 @@ mod tests {
     #[test]
     fn every_size_limit_is_reported_as_too_large() {
         for error in [
-            AbsorbError::TooLarge(17 << 20),
-            AbsorbError::Outgrown { what: "document", bytes: 40 << 20 },
+            ApplyError::TooLarge(17 << 20),
+            ApplyError::EventTooLarge { what: "document", bytes: 40 << 20 },
             ChunkError::TooLarge("too many operations").into(),
         ] {
             assert_eq!(classify(&error), GapReason::DocumentTooLarge, "{error}");
         }
         // The wording of the message must not matter.
-        let invalid = AbsorbError::Invalid("a sequence number is larger than expected".into());
+        let invalid = ApplyError::Invalid("a sequence number is larger than expected".into());
         assert_eq!(classify(&invalid), GapReason::DocumentRejected);
     }
 }

@@ -15,7 +15,7 @@ use crate::journal::Journal;
 
 impl<J: Journal> Observation<J> {
     /// Returns when the next deferred snapshot may be read; `None` if there is none.
-    pub(crate) fn rests_until(&self) -> Option<Instant> {
+    pub(crate) fn deferred_until(&self) -> Option<Instant> {
         self.latest.due()
     }
 
@@ -23,13 +23,13 @@ impl<J: Journal> Observation<J> {
     ///
     /// # Errors
     /// As [`Observation::take`].
-    pub(crate) fn take_rested(&mut self, now: Instant) -> Result<(), ReadError> {
+    pub(crate) fn process_deferred(&mut self, now: Instant) -> Result<(), ReadError> {
         if self.latest.due().is_some_and(|due| due <= now)
             && let Some((link, document, payload)) = self.latest.take()
         {
             let key = document.as_str().to_owned();
-            let sighting = DocumentMessage::Snapshot { key, payload, is_listed: false };
-            self.take_about(link, &document, sighting, now)?;
+            let message = DocumentMessage::Snapshot { key, payload, is_listed: false };
+            self.process_message(link, &document, message, now)?;
         }
         Ok(())
     }
@@ -51,7 +51,7 @@ impl<J: Journal> Observation<J> {
         }))
     }
 
-    pub(super) fn take_snapshot(
+    pub(super) fn process_snapshot(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
@@ -61,24 +61,24 @@ impl<J: Journal> Observation<J> {
         replica.trim(self.committed);
         let announced = chunks::heads(payload);
         if let Some(heads) = &announced
-            && !self.take_heads(origin, replica, heads)?
+            && !self.process_heads(origin, replica, heads)?
         {
             self.metrics.snapshots_known.inc();
             return Ok(());
         }
-        let began = Instant::now();
+        let started = Instant::now();
         let version = match chunks::document(payload) {
             Ok(received) => Replica::of(received),
             Err(error) => {
-                self.refuse(link, document, &error, now);
+                self.reject_message(link, document, &error, now);
                 return Ok(());
             }
         };
-        if announced.is_some() || self.take_heads(origin, replica, &version.heads())? {
-            self.take_version(origin, replica, version)?;
+        if announced.is_some() || self.process_heads(origin, replica, &version.heads())? {
+            self.process_version(origin, replica, version)?;
         }
         if payload.len() >= LARGE_BYTES {
-            self.latest.has_read(began.elapsed(), Instant::now());
+            self.latest.record_decode_time(started.elapsed(), Instant::now());
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ use peat_gateway_state::space::ReadError;
 
 use super::{LinkId, Observation};
 use crate::document::event;
-use crate::document::replica::{AbsorbError, Replica, journalled};
+use crate::document::replica::{ApplyError, Replica, check_event_size};
 use crate::document::rule::{Decision, Position, Relation, Report, decide};
 use crate::journal::Journal;
 
@@ -29,7 +29,7 @@ use crate::journal::Journal;
 /// received the tombstone yet.
 const REVIVAL_DELAY: Duration = Duration::from_secs(10);
 /// How long after a tombstone a frame that was sent before it may still arrive.
-pub(super) const OVERTAKING_MAX: Duration = Duration::from_secs(1);
+pub(super) const REORDER_WINDOW: Duration = Duration::from_secs(1);
 /// The first cluster version that accepts incremental snapshots and revives deleted documents.
 const EXTENSIONS_VERSION: u16 = 5;
 
@@ -60,12 +60,12 @@ pub(super) enum VersionError {
     Read(#[from] ReadError),
     /// The replica must be rebuilt.
     #[error(transparent)]
-    Absorb(#[from] AbsorbError),
+    Absorb(#[from] ApplyError),
 }
 
 impl<J: Journal> Observation<J> {
     /// Handles the heads that a device reports. Returns whether the version's content is needed.
-    pub(super) fn take_heads(
+    pub(super) fn process_heads(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
@@ -107,8 +107,8 @@ impl<J: Journal> Observation<J> {
         Ok(false)
     }
 
-    /// Handles a version whose content [`Observation::take_heads`] requested, and enqueues the events.
-    pub(super) fn take_version(
+    /// Handles a version whose content [`Observation::process_heads`] requested, and enqueues the events.
+    pub(super) fn process_version(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
@@ -131,8 +131,8 @@ impl<J: Journal> Observation<J> {
             }
         }
         match is_same_history {
-            true => self.take_same_history(origin, replica, version)?,
-            false => self.take_other_history(origin, replica, version)?,
+            true => self.process_same_history(origin, replica, version)?,
+            false => self.process_other_history(origin, replica, version)?,
         }
         self.report_losers(origin, replica, branches)
     }
@@ -152,13 +152,13 @@ impl<J: Journal> Observation<J> {
         if branches.is_empty() {
             return Ok(());
         }
-        let mut shown = replica.versions.clone();
-        shown.alternatives.append(&mut branches);
-        self.enqueue_versions(origin, replica, replica.versions.clone(), &shown, Vec::new())
+        let mut published = replica.versions.clone();
+        published.alternatives.append(&mut branches);
+        self.enqueue_versions(origin, replica, replica.versions.clone(), &published, Vec::new())
     }
 
     /// Applies a later or concurrent version of the current history.
-    fn take_same_history(
+    fn process_same_history(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
@@ -170,13 +170,13 @@ impl<J: Journal> Observation<J> {
             false => event::snapshot_hash(&heads),
         };
         let may_extend = self.journal.version() >= EXTENSIONS_VERSION;
-        let event = replica.absorb_snapshot(version, hash, may_extend)?;
+        let event = replica.apply_snapshot(version, hash, may_extend)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         self.move_holder(origin, replica, Position::Current, &heads)
     }
 
     /// Applies the rule to a version with a history that the current version lacks.
-    fn take_other_history(
+    fn process_other_history(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
@@ -216,7 +216,7 @@ impl<J: Journal> Observation<J> {
                 content: Some(content),
             });
             self.holdings.of(document, device).settle(Position::Alternative);
-            let hashes = replica.note_alternative(&version);
+            let hashes = replica.record_alternative(&version);
             return self.record_versions(origin, replica, next, hashes);
         }
         if report.is_live && report.relation == Relation::Unrelated {
@@ -293,24 +293,24 @@ impl<J: Journal> Observation<J> {
         self.enqueue_versions(origin, replica, next.clone(), &next, hashes)
     }
 
-    /// Enqueues an event that records `next` in the state, and shows sinks `shown`.
+    /// Enqueues an event that records `next` in the state, and shows sinks `published`.
     fn enqueue_versions(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
         mut next: Divergence,
-        shown: &Divergence,
+        published: &Divergence,
         hashes: Vec<Hash32>,
     ) -> Result<(), VersionError> {
         let (heads, content) = (event::sorted(&replica.heads()), replica.content_text());
         let name = |device: &PublicKey| self.journal.device_name(&self.org, &self.app, device);
-        let summary = summary((&heads, &content), shown, name)?;
+        let summary = summary((&heads, &content), published, name)?;
         for alternative in &mut next.alternatives {
             alternative.content.take_if(|content| content.len() > ALTERNATIVE_BYTES_MAX);
         }
         let event =
             event::of_versions((replica.document(), content), hashes, next.clone(), summary);
-        let event = journalled("diverged document", event)?;
+        let event = check_event_size("diverged document", event)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         next.holders.truncate(if next.alternatives.is_empty() { 1 } else { HOLDERS_MAX });
         replica.versions = next;
@@ -352,12 +352,12 @@ impl<J: Journal> Observation<J> {
         if is_recreated && origin.transport == Transport::Sync {
             return Ok(true);
         }
-        let delay = if is_recreated { OVERTAKING_MAX } else { REVIVAL_DELAY };
+        let delay = if is_recreated { REORDER_WINDOW } else { REVIVAL_DELAY };
         if self.deleted_for(document, replica)? > delay {
             return Ok(true);
         }
         // A device that has the tombstone ignores the probe, but lists the document in a full sync.
-        *self.news.entry(link).or_default() += 1;
+        *self.change_counts.entry(link).or_default() += 1;
         self.recheck(link, document, now);
         Ok(false)
     }
@@ -438,7 +438,7 @@ impl<J: Journal> Observation<J> {
     ) -> Result<bool, ReadError> {
         let unknown: Vec<Hash32> =
             hashes.iter().filter(|hash| !replica.knows(hash)).map(|hash| Hash32(hash.0)).collect();
-        if unknown.is_empty() || !replica.misses_replaced() {
+        if unknown.is_empty() || !replica.needs_replaced_hashes() {
             return Ok(unknown.is_empty());
         }
         self.journal.knows_changes(&self.org, &self.app, document, &unknown)

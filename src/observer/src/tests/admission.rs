@@ -30,7 +30,7 @@ use crate::link::admission::EnrollmentHandler;
 /// A gateway with one formation.
 struct Gateway {
     service: Service,
-    desk: EnrollmentHandler,
+    handler: EnrollmentHandler,
 }
 
 fn call() -> Call {
@@ -68,13 +68,13 @@ impl Gateway {
             enrollment: None,
         };
         let formation = service.create_formation(&call(), "acme", new).await.unwrap().value;
-        let desk = EnrollmentHandler {
+        let handler = EnrollmentHandler {
             service: service.clone(),
             org: formation.org_id,
             app: formation.app_id,
             mesh_id: formation.mesh_id,
         };
-        Self { service, desk }
+        Self { service, handler }
     }
 
     /// Returns a token for one key.
@@ -88,13 +88,13 @@ impl Gateway {
             permissions: 0,
             certificate_validity_ms: None,
         };
-        let made = self.service.create_token(&call(), "acme", new).await.unwrap().value;
-        made.secret.unwrap().as_str().to_owned()
+        let created = self.service.create_token(&call(), "acme", new).await.unwrap().value;
+        created.secret.unwrap().as_str().to_owned()
     }
 
     fn application(&self, device: u8, token: &str) -> Application {
         Application {
-            mesh_id: self.desk.mesh_id.clone(),
+            mesh_id: self.handler.mesh_id.clone(),
             node_id: format!("unit-{device}"),
             requested_tier: Tier::Edge,
             token: Zeroizing::new(token.as_bytes().to_vec()),
@@ -102,18 +102,18 @@ impl Gateway {
         }
     }
 
-    async fn decides(&self, device: u8, application: Application) -> Decision {
+    async fn submit(&self, device: u8, application: Application) -> Decision {
         let request = EnrollmentRequest::sign(application, &key(device)).unwrap();
-        self.desk.enroll(request, Some(address(device))).await.decision
+        self.handler.enroll(request, Some(address(device))).await.decision
     }
 
     /// Enrolls a device over the mesh protocol, and returns the decision.
-    async fn asked(&self, device: u8, token: &str) -> Decision {
-        self.decides(device, self.application(device, token)).await
+    async fn enroll(&self, device: u8, token: &str) -> Decision {
+        self.submit(device, self.application(device, token)).await
     }
 
     /// Enrolls a device as the HTTP route does, and returns the result.
-    async fn asked_over_http(&self, device: u8, token: &str) -> Result<Admission, Error> {
+    async fn enroll_over_http(&self, device: u8, token: &str) -> Result<Admission, Error> {
         let (node_id, timestamp_ms) = (format!("unit-{device}"), unix_ms());
         let text = statement(Purpose::Enroll, "acme", "alpha", timestamp_ms, &node_id);
         let signature = key(device).sign(text.as_bytes()).to_bytes();
@@ -137,59 +137,59 @@ impl Gateway {
 async fn device_in_a_strict_formation_waits_for_an_operator_and_gets_the_decision() {
     let gateway = Gateway::start(EnrollmentPolicy::Strict, QuotaChanges::default()).await;
     let service = &gateway.service;
-    assert_eq!(gateway.asked(1, "").await, Decision::Pending);
-    assert_eq!(gateway.asked(2, "").await, Decision::Pending);
+    assert_eq!(gateway.enroll(1, "").await, Decision::Pending);
+    assert_eq!(gateway.enroll(2, "").await, Decision::Pending);
     // Enrolling over both the mesh and HTTP creates a single request.
-    assert!(matches!(gateway.asked_over_http(1, "").await, Ok(Admission::Waiting(_))));
+    assert!(matches!(gateway.enroll_over_http(1, "").await, Ok(Admission::Waiting(_))));
     let waiting = service.enrollment_requests(&call(), "acme", "alpha", None, 10).await.unwrap();
     assert_eq!(waiting.value.items.len(), 2);
 
     let (first, second) = (public(1).to_string(), public(2).to_string());
     let approval = Approval { node_id: "unit-1".to_owned(), ..Approval::default() };
     service.approve_enrollment(&call(), "acme", "alpha", &first, approval).await.unwrap();
-    let told = gateway.asked(1, "").await;
-    let Decision::Approved { certificate, formation_secret: Some(_) } = told else {
-        panic!("{told:?}")
+    let decision = gateway.enroll(1, "").await;
+    let Decision::Approved { certificate, formation_secret: Some(_) } = decision else {
+        panic!("{decision:?}")
     };
-    let Ok(Admission::Enrolled(enrolled)) = gateway.asked_over_http(1, "").await else {
+    let Ok(Admission::Enrolled(enrolled)) = gateway.enroll_over_http(1, "").await else {
         panic!("it isn't enrolled over HTTP")
     };
     assert_eq!(certificate.encode(), enrolled.certificate.encoded);
 
     let reason = "not ours".to_owned();
     service.deny_enrollment(&call(), "acme", "alpha", &second, reason.clone()).await.unwrap();
-    assert_eq!(gateway.asked(2, "").await, Decision::Denied { reason });
+    assert_eq!(gateway.enroll(2, "").await, Decision::Denied { reason });
 }
 
 #[tokio::test]
 async fn exhausted_token_and_revoked_key_get_the_same_error_as_over_http() {
     let gateway = Gateway::start(EnrollmentPolicy::Controlled, QuotaChanges::default()).await;
     let token = gateway.token().await;
-    let told = gateway.asked(1, &token).await;
-    assert!(matches!(told, Decision::Approved { .. }), "{told:?}");
-    let refused = gateway.asked_over_http(2, &token).await.map(drop).unwrap_err();
-    assert_eq!(refused.code, "token_refused");
-    assert_eq!(gateway.asked(2, &token).await, Decision::Denied { reason: refused.detail });
+    let decision = gateway.enroll(1, &token).await;
+    assert!(matches!(decision, Decision::Approved { .. }), "{decision:?}");
+    let error = gateway.enroll_over_http(2, &token).await.map(drop).unwrap_err();
+    assert_eq!(error.code, "token_refused");
+    assert_eq!(gateway.enroll(2, &token).await, Decision::Denied { reason: error.detail });
 
     let (service, lost) = (&gateway.service, Revoking::default());
     service.revoke_certificate(&call(), "acme", "alpha", "unit-1", lost).await.unwrap();
-    let refused = gateway.asked_over_http(1, &token).await.map(drop).unwrap_err();
-    assert_eq!(refused.code, "key_revoked");
-    assert_eq!(gateway.asked(1, &token).await, Decision::Revoked { reason: refused.detail });
+    let error = gateway.enroll_over_http(1, &token).await.map(drop).unwrap_err();
+    assert_eq!(error.code, "key_revoked");
+    assert_eq!(gateway.enroll(1, &token).await, Decision::Revoked { reason: error.detail });
 }
 
 #[tokio::test]
-async fn device_is_told_to_retry_when_a_quota_is_exhausted() {
+async fn enrollment_stays_pending_when_a_quota_is_exhausted() {
     for quotas in [
         QuotaChanges { max_enrollments_per_hour: Some(1), ..QuotaChanges::default() },
         QuotaChanges { max_peers_per_formation: Some(1), ..QuotaChanges::default() },
     ] {
         let gateway = Gateway::start(EnrollmentPolicy::Open, quotas).await;
-        let told = gateway.asked(1, "").await;
-        assert!(matches!(told, Decision::Approved { .. }), "{told:?}");
-        let refused = gateway.asked_over_http(2, "").await.map(drop).unwrap_err();
-        assert_eq!(refused.kind, Kind::TooMany, "{refused}");
-        assert_eq!(gateway.asked(2, "").await, Decision::Pending, "{refused}");
+        let decision = gateway.enroll(1, "").await;
+        assert!(matches!(decision, Decision::Approved { .. }), "{decision:?}");
+        let error = gateway.enroll_over_http(2, "").await.map(drop).unwrap_err();
+        assert_eq!(error.kind, Kind::TooMany, "{error}");
+        assert_eq!(gateway.enroll(2, "").await, Decision::Pending, "{error}");
     }
 }
 
@@ -199,20 +199,20 @@ async fn repeated_invalid_requests_are_rate_limited_and_audited() {
     for _ in 0..10 {
         let elsewhere =
             Application { mesh_id: "00000000".to_owned(), ..gateway.application(1, "") };
-        let told = gateway.decides(1, elsewhere).await;
-        assert!(matches!(told, Decision::Denied { .. }), "{told:?}");
+        let decision = gateway.submit(1, elsewhere).await;
+        assert!(matches!(decision, Decision::Denied { .. }), "{decision:?}");
         let late = Application { timestamp_ms: 1, ..gateway.application(1, "") };
-        let told = gateway.decides(1, late).await;
-        assert!(matches!(told, Decision::Denied { .. }), "{told:?}");
+        let decision = gateway.submit(1, late).await;
+        assert!(matches!(decision, Decision::Denied { .. }), "{decision:?}");
     }
     for _ in 0..5 {
         for why in [EnrollmentError::BadSignature, EnrollmentError::Truncated { field: "tier" }] {
-            gateway.desk.refused(&why, Some(address(1)));
+            gateway.handler.refused(&why, Some(address(1)));
         }
     }
-    assert_eq!(gateway.asked(1, "").await, Decision::Pending);
-    let told = gateway.asked(2, "").await;
-    assert!(matches!(told, Decision::Approved { .. }), "{told:?}");
+    assert_eq!(gateway.enroll(1, "").await, Decision::Pending);
+    let decision = gateway.enroll(2, "").await;
+    assert!(matches!(decision, Decision::Approved { .. }), "{decision:?}");
 
     let stopped = CancellationToken::new();
     stopped.cancel();

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::bench::key;
 use super::fake_journal::{FakeJournal, SECRET};
-use super::observer::{APP, PATIENCE, app, node_state, org};
+use super::observer::{APP, WAIT_TIMEOUT, app, node_state, org};
 use crate::formation::{CATCHING_UP_MIN, Links};
 use crate::link::connection::{Arrival, LinkServer};
 use crate::observation::Observation;
@@ -52,7 +52,7 @@ async fn backlog_of_queued_acknowledgments_is_reported_as_catching_up() {
         Box::pin(gateway.connect(&address, &formation_key, Dialect::Versioned)),
         Box::pin(acceptor.accept()),
     );
-    let Arrival::Connected { link, peer, ours, vigil } = register(dialed.unwrap()).await else {
+    let Arrival::Connected { link, peer, handle, monitor } = register(dialed.unwrap()).await else {
         panic!("a link's first arrival announces it")
     };
 
@@ -64,16 +64,16 @@ async fn backlog_of_queued_acknowledgments_is_reported_as_catching_up() {
         Observation::new(org(), app(), FakeJournal::new(), observer.metrics.clone());
     let mut links =
         Links::new(observer.clone(), (org(), app()), watch::channel(None).1, Arc::default());
-    let outbox = ours.outbox.clone();
-    links.add(link, peer, *ours, *vigil);
+    let outbox = handle.outbox.clone();
+    links.add(link, peer, *handle, *monitor);
     let mut completeness = || {
-        links.care(&mut observation);
+        links.run_monitors(&mut observation);
         let report = gaps.report(&observer.peers).remove(0);
         (report.status, report.documents_behind)
     };
 
     // Every formation is catching up at first, while devices may still list their documents.
-    let listed = timeout(PATIENCE, async {
+    let listed = timeout(WAIT_TIMEOUT, async {
         while completeness() != (CompletenessStatus::Complete, 0) {
             sleep(Duration::from_millis(50)).await;
         }
@@ -81,7 +81,7 @@ async fn backlog_of_queued_acknowledgments_is_reported_as_catching_up() {
     listed.await.expect("an idle formation becomes complete");
 
     let acknowledge =
-        |number: u64| outbox.answer(key(&format!("docs:{number}")), Bytes::new(), Urgency::Now);
+        |number: u64| outbox.reply(key(&format!("docs:{number}")), Bytes::new(), Urgency::Urgent);
     (1..CATCHING_UP_MIN).for_each(acknowledge);
     assert_eq!(completeness(), (CompletenessStatus::Complete, 0), "a short queue is no backlog");
     acknowledge(CATCHING_UP_MIN);

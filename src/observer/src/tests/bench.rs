@@ -23,7 +23,7 @@ use crate::reply::LinkId;
 /// The first link's number.
 pub(super) const LINK: LinkId = 1;
 /// How long an expected event may take on a busy machine.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An observation and its pipeline, backed by an in-memory journal.
 pub(super) struct Bench {
@@ -71,17 +71,17 @@ impl Bench {
 
     /// Sends all changes of `document` in one message.
     pub(super) fn push(&mut self, key: &str, document: &Automerge) {
-        self.say(LINK, key, everything(document));
+        self.send_message(LINK, key, everything(document));
     }
 
     /// Passes a link's sync message to the observation.
-    pub(super) fn say(&mut self, link: LinkId, key: &str, message: Message) {
-        let sighting = DocumentMessage::Sync {
+    pub(super) fn send_message(&mut self, link: LinkId, key: &str, message: Message) {
+        let received = DocumentMessage::Sync {
             key: key.into(),
             payload: message.encode().into(),
             is_listed: false,
         };
-        self.observation.take(link, sighting, Instant::now()).unwrap();
+        self.observation.take(link, received, Instant::now()).unwrap();
     }
 
     /// Submits the observation's pending items to the pipeline.
@@ -95,7 +95,7 @@ impl Bench {
     pub(super) async fn settled(&mut self) -> Vec<Notice> {
         let mut seen = Vec::new();
         loop {
-            let notice = timeout(PATIENCE, self.notices_in.recv())
+            let notice = timeout(WAIT_TIMEOUT, self.notices_in.recv())
                 .await
                 .unwrap_or_else(|_| panic!("nothing is settled; seen {seen:?}"))
                 .unwrap();
@@ -108,18 +108,18 @@ impl Bench {
                     self.observation.failed(document, reason, Instant::now());
                 }
                 Notice::Diverged(document) => self.observation.diverged(document),
-                Notice::Journalled { .. } => {}
+                Notice::Journaled { .. } => {}
             }
             seen.push(notice);
         }
     }
 
     /// Takes the replies that are ready to send, and returns their document keys.
-    pub(super) fn answered(&mut self) -> Vec<String> {
+    pub(super) fn replied_documents(&mut self) -> Vec<String> {
         self.observation
-            .take_answers()
+            .take_replies()
             .into_iter()
-            .map(|answer| answer.document.to_string())
+            .map(|reply| reply.document.to_string())
             .collect()
     }
 }

@@ -17,7 +17,7 @@ use serde::Deserialize;
 use super::bench::device;
 use super::fake_journal::FakeJournal;
 use crate::document::replica::materialize;
-use crate::document_message::{DocumentMessage, sightings};
+use crate::document_message::{DocumentMessage, split_frame};
 use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::observation::Observation;
@@ -66,8 +66,8 @@ struct Stock {
 }
 
 impl Stock {
-    fn take(&mut self, sighting: &DocumentMessage) {
-        match sighting {
+    fn take(&mut self, received: &DocumentMessage) {
+        match received {
             DocumentMessage::Sync { key, payload, .. } if !self.deleted.contains(key) => {
                 let (document, state) = self.documents.entry(key.clone()).or_default();
                 let message = Message::decode(payload).unwrap();
@@ -127,19 +127,19 @@ fn replayed_captures_produce_the_recorded_heads_and_documents() {
             let frame = recorded.frame();
             if recorded.dir == "observer->node" {
                 if frame.kind == FrameKind::DeltaSync {
-                    let answer = Message::decode(&frame.payload).unwrap();
-                    theirs.entry(frame.key).or_default().push(answer);
+                    let reply = Message::decode(&frame.payload).unwrap();
+                    theirs.entry(frame.key).or_default().push(reply);
                 }
                 continue;
             }
-            for sighting in sightings(frame, false, &metrics) {
-                stock.take(&sighting);
-                observation.take(LINK, sighting, Instant::now()).unwrap();
+            for received in split_frame(frame, false, &metrics) {
+                stock.take(&received);
+                observation.take(LINK, received, Instant::now()).unwrap();
                 commit(&mut observation, &journal, &org);
-                for answer in observation.take_answers() {
-                    let message = Message::decode(&answer.payload).unwrap();
+                for reply in observation.take_replies() {
+                    let message = Message::decode(&reply.payload).unwrap();
                     assert!(message.changes.is_empty());
-                    ours.entry(answer.document.to_string()).or_default().push(message);
+                    ours.entry(reply.document.to_string()).or_default().push(message);
                 }
             }
         }

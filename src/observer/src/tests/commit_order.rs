@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::bench::{Bench, LINK, PATIENCE, app, device, key, written};
+use super::bench::{Bench, LINK, WAIT_TIMEOUT, app, device, key, written};
 use super::fake_journal::Mode;
 use crate::document::replica::materialize;
 use crate::document_message::DocumentMessage;
@@ -25,11 +25,11 @@ async fn no_reply_is_sent_while_the_commit_is_pending() {
     bench.push("docs:a", &written(3));
     bench.submit().await;
     tokio::task::yield_now().await;
-    assert!(bench.answered().is_empty() && bench.observation.waits());
+    assert!(bench.replied_documents().is_empty() && bench.observation.has_pending_replies());
     assert!(bench.notices_in.try_recv().is_err(), "nothing is settled");
-    bench.journal.set_mode(Mode::Decides);
+    bench.journal.set_mode(Mode::Commits);
     bench.settled().await;
-    assert_eq!(bench.answered(), ["docs:a"]);
+    assert_eq!(bench.replied_documents(), ["docs:a"]);
 }
 
 #[tokio::test]
@@ -44,12 +44,12 @@ async fn reply_waits_for_changes_from_other_links_to_commit() {
     document.set_actor(ActorId::random());
     let announcement = document.generate_sync_message(&mut State::new()).unwrap();
     let payload = announcement.encode().into();
-    let sighting = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: false };
-    bench.observation.take(2, sighting, Instant::now()).unwrap();
-    assert!(bench.answered().is_empty());
-    bench.journal.set_mode(Mode::Decides);
+    let message = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: false };
+    bench.observation.take(2, message, Instant::now()).unwrap();
+    assert!(bench.replied_documents().is_empty());
+    bench.journal.set_mode(Mode::Commits);
     bench.settled().await;
-    assert_eq!(bench.observation.take_answers().len(), 2);
+    assert_eq!(bench.observation.take_replies().len(), 2);
 }
 
 #[tokio::test]
@@ -58,9 +58,9 @@ async fn unknown_outcome_stops_the_pipeline_without_a_reply() {
     bench.journal.set_mode(Mode::Unknown);
     bench.push("docs:a", &written(1));
     bench.submit().await;
-    let ended = timeout(PATIENCE, &mut bench.pipeline).await.unwrap().unwrap();
+    let ended = timeout(WAIT_TIMEOUT, &mut bench.pipeline).await.unwrap().unwrap();
     assert!(ended.is_err());
-    assert!(bench.notices_in.try_recv().is_err() && bench.answered().is_empty());
+    assert!(bench.notices_in.try_recv().is_err() && bench.replied_documents().is_empty());
 }
 
 #[tokio::test]
@@ -69,16 +69,16 @@ async fn full_journal_delays_replies_and_loses_nothing() {
     bench.journal.set_mode(Mode::Full);
     bench.push("docs:a", &written(4));
     bench.submit().await;
-    let waited = timeout(PATIENCE, async {
+    let waited = timeout(WAIT_TIMEOUT, async {
         while bench.proposer.metrics.journal_waits.get() < 2 {
             tokio::task::yield_now().await;
         }
     });
     waited.await.expect("the pipeline retries");
-    assert!(bench.answered().is_empty());
-    bench.journal.set_mode(Mode::Decides);
+    assert!(bench.replied_documents().is_empty());
+    bench.journal.set_mode(Mode::Commits);
     bench.settled().await;
-    assert_eq!(bench.answered(), ["docs:a"]);
+    assert_eq!(bench.replied_documents(), ["docs:a"]);
     assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 4);
 }
 
@@ -91,13 +91,13 @@ async fn document_over_its_quota_is_put_on_hold_and_others_continue() {
     }
     bench.submit().await;
     let mut failures = 0;
-    let mut answers = Vec::new();
-    while answers.len() < 2 {
+    let mut replies = Vec::new();
+    while replies.len() < 2 {
         let seen = bench.settled().await;
         failures += seen.iter().filter(|notice| matches!(notice, Notice::Failed(..))).count();
-        answers.extend(bench.answered());
+        replies.extend(bench.replied_documents());
     }
-    assert_eq!(answers, ["docs:a", "docs:c"]);
+    assert_eq!(replies, ["docs:a", "docs:c"]);
     assert_eq!(failures, 1);
     assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
     bench.push("docs:b", &written(1));
@@ -114,7 +114,7 @@ async fn change_over_one_mebibyte_is_staged_in_parts() {
     bench.push("docs:big", &document);
     bench.submit().await;
     bench.settled().await;
-    assert_eq!(bench.answered(), ["docs:big"]);
+    assert_eq!(bench.replied_documents(), ["docs:big"]);
     assert!(bench.journal.stored.lock().unwrap().parts.len() > 3);
     assert_eq!(bench.journal.hashes(&app(), &key("docs:big")).len(), 1);
 }
@@ -130,7 +130,7 @@ async fn change_over_the_limit_puts_its_document_on_hold() {
     bench.push("docs:a", &written(1));
     bench.submit().await;
     bench.settled().await;
-    assert_eq!(bench.answered(), ["docs:a"]);
+    assert_eq!(bench.replied_documents(), ["docs:a"]);
     assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
 }
 
@@ -140,27 +140,27 @@ async fn a_replica_that_diverged_is_rebuilt_and_its_links_close() {
     bench.push("docs:a", &written(2));
     bench.observation.diverged(&key("docs:a"));
     assert_eq!(bench.observation.take_closing(), [LINK]);
-    assert!(bench.answered().is_empty() && !bench.observation.waits());
+    assert!(bench.replied_documents().is_empty() && !bench.observation.has_pending_replies());
 }
 
 #[tokio::test]
 async fn malformed_frames_are_counted_and_eventually_close_the_link() {
     let mut bench = Bench::new();
     for _ in 0..100 {
-        let sighting = DocumentMessage::Sync {
+        let message = DocumentMessage::Sync {
             key: "docs:a".into(),
             payload: vec![1, 2, 3].into(),
             is_listed: false,
         };
-        bench.observation.take(LINK, sighting, Instant::now()).unwrap();
+        bench.observation.take(LINK, message, Instant::now()).unwrap();
     }
     assert!(bench.observation.take_closing().is_empty());
-    let sighting = DocumentMessage::Snapshot {
+    let message = DocumentMessage::Snapshot {
         key: "docs:a".into(),
         payload: vec![4].into(),
         is_listed: false,
     };
-    bench.observation.take(LINK, sighting, Instant::now()).unwrap();
+    bench.observation.take(LINK, message, Instant::now()).unwrap();
     assert_eq!(bench.observation.take_closing(), [LINK]);
     assert_eq!(bench.proposer.metrics.frames_malformed.get(), 101);
 }
@@ -194,7 +194,7 @@ async fn a_long_history_is_compacted_to_the_same_document() {
     let document = written(600);
     bench.push("docs:a", &document);
     bench.submit().await;
-    while !bench.observation.take_answers().iter().any(|answer| answer.document == key("docs:a")) {
+    while !bench.observation.take_replies().iter().any(|reply| reply.document == key("docs:a")) {
         bench.settled().await;
     }
     let (due, queue) = mpsc::channel(4);

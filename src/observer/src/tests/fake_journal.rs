@@ -29,7 +29,7 @@ pub(super) const SECRET: [u8; 32] = [7; 32];
 /// How the journal treats proposals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
-    Decides,
+    Commits,
     /// Nothing is decided until the mode changes.
     Blocks,
     /// Proposals have no effect, and report an unknown outcome.
@@ -62,7 +62,7 @@ pub(super) struct FakeJournal {
 
 impl FakeJournal {
     pub(super) fn new() -> Self {
-        Self { stored: Arc::default(), mode: watch::Sender::new(Mode::Decides) }
+        Self { stored: Arc::default(), mode: watch::Sender::new(Mode::Commits) }
     }
 
     pub(super) fn set_mode(&self, mode: Mode) {
@@ -75,9 +75,9 @@ impl FakeJournal {
         if let Mode::OverQuota(document) = &*self.mode.borrow()
             && append.batches.iter().any(|batch| batch.document == *document)
         {
-            let refusal =
+            let rejection =
                 Refusal::new(RefusalKind::TooMany, "document_quota_exceeded", "too many documents");
-            return refusal.into();
+            return rejection.into();
         }
         let mut known = 0;
         let mut appended = Vec::new();
@@ -247,7 +247,7 @@ impl Journal for FakeJournal {
         }
     }
 
-    fn standing(
+    fn admission_status(
         &self,
         _: &OrgId,
         _: &AppId,
@@ -334,7 +334,7 @@ impl Journal for FakeJournal {
         Ok(self.stored.lock().unwrap().event_ids.contains(event_id))
     }
 
-    fn remembered_peers(&self, _: &OrgId, _: &AppId) -> Result<Vec<Peer>, ReadError> {
+    fn stored_peers(&self, _: &OrgId, _: &AppId) -> Result<Vec<Peer>, ReadError> {
         Ok(self.stored.lock().unwrap().peers.clone())
     }
 

@@ -171,7 +171,7 @@ impl Fleet {
         };
         *sync = State::new();
         let (link, key) = (*link, KEY.to_owned());
-        let sighting = match self.transport {
+        let received = match self.transport {
             Transport::Snapshot => {
                 DocumentMessage::Snapshot { key, payload: document.save().into(), is_listed }
             }
@@ -180,7 +180,7 @@ impl Fleet {
                 DocumentMessage::Sync { key, payload, is_listed }
             }
         };
-        let responses = self.deliver(link, sighting);
+        let responses = self.deliver(link, received);
         self.exchange(at, responses);
     }
 
@@ -195,16 +195,16 @@ impl Fleet {
             document.receive_sync_message(sync, Message::decode(&payload).unwrap()).unwrap();
             if let Some(message) = document.generate_sync_message(sync) {
                 let (link, payload) = (*link, message.encode().into());
-                let sighting = DocumentMessage::Sync { key: KEY.into(), payload, is_listed: false };
-                to_device.extend(self.deliver(link, sighting));
+                let received = DocumentMessage::Sync { key: KEY.into(), payload, is_listed: false };
+                to_device.extend(self.deliver(link, received));
             }
         }
         panic!("the exchange between the device and the observer never ends");
     }
 
     /// Passes a message to the observer, commits its events, and returns its responses.
-    fn deliver(&mut self, link: LinkId, sighting: DocumentMessage) -> VecDeque<bytes::Bytes> {
-        self.observation.take(link, sighting, self.now).unwrap();
+    fn deliver(&mut self, link: LinkId, received: DocumentMessage) -> VecDeque<bytes::Bytes> {
+        self.observation.take(link, received, self.now).unwrap();
         while let Some(item) = self.observation.next_item() {
             let events = item.events.into_iter().map(SequencedEvent::Inline).collect();
             let batch =
@@ -218,7 +218,7 @@ impl Fleet {
             assert!(matches!(outcome, Outcome::Appended { known: 0, .. }), "{outcome:?}");
             self.observation.committed(item.ticket);
         }
-        self.observation.take_answers().into_iter().map(|answer| answer.payload).collect()
+        self.observation.take_replies().into_iter().map(|reply| reply.payload).collect()
     }
 
     fn stored(&self) -> StoredDocument {
@@ -226,7 +226,7 @@ impl Fleet {
     }
 
     /// Returns the value that the gateway shows; null if there is no document.
-    pub(super) fn shown(&self) -> Value {
+    pub(super) fn current_value(&self) -> Value {
         json::document(&materialize(&self.stored()).unwrap())["v"].clone()
     }
 

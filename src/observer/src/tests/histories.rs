@@ -17,8 +17,8 @@ fn fleets(devices: usize) -> [Fleet; 2] {
 }
 
 #[track_caller]
-fn assert_shows(fleet: &Fleet, value: &str, is_diverged: bool) {
-    let found = (fleet.shown(), fleet.replayed(), fleet.is_diverged());
+fn assert_current(fleet: &Fleet, value: &str, is_diverged: bool) {
+    let found = (fleet.current_value(), fleet.replayed(), fleet.is_diverged());
     assert_eq!(found, (json!(value), json!(value), is_diverged));
 }
 
@@ -32,7 +32,7 @@ fn returning_device_does_not_roll_back_to_a_superseded_version() {
         fleet.fail_over();
         fleet.connect(B);
         fleet.settle();
-        assert_shows(&fleet, "NEW", false);
+        assert_current(&fleet, "NEW", false);
     }
 }
 
@@ -45,7 +45,7 @@ fn unknown_version_in_a_backlog_diverges_until_the_devices_agree() {
         fleet.connect(A);
         fleet.connect(B);
         fleet.settle();
-        assert_shows(&fleet, "NEW", true);
+        assert_current(&fleet, "NEW", true);
         let versions = fleet.summaries().pop().unwrap();
         let described =
             |at: usize| ["current", "held_by", "content"].map(|field| versions[at][field].clone());
@@ -54,10 +54,10 @@ fn unknown_version_in_a_backlog_diverges_until_the_devices_agree() {
 
         fleet.fail_over();
         fleet.connect(B);
-        assert_shows(&fleet, "NEW", true);
+        assert_current(&fleet, "NEW", true);
         assert_eq!(fleet.summaries().len(), 1, "a repeated report causes no event");
         fleet.copy(A, B);
-        assert_shows(&fleet, "NEW", false);
+        assert_current(&fleet, "NEW", false);
     }
 }
 
@@ -69,9 +69,9 @@ fn alternative_becomes_current_when_the_last_holder_moves_to_it() {
         fleet.connect(A);
         fleet.connect(B);
         fleet.copy(B, A);
-        assert_shows(&fleet, "a", true);
+        assert_current(&fleet, "a", true);
         fleet.settle();
-        assert_shows(&fleet, "b", false);
+        assert_current(&fleet, "b", false);
     }
 }
 
@@ -82,12 +82,12 @@ fn last_write_of_a_single_writer_wins_and_every_value_is_delivered() {
         ["1", "2", "3"].iter().for_each(|value| fleet.update(A, value));
         for value in ["4", "5", "6", "7", "8"] {
             fleet.recreate(A, value);
-            assert_shows(&fleet, value, false);
+            assert_current(&fleet, value, false);
         }
         fleet.fail_over();
         fleet.recreate(A, "9");
         fleet.connect(A);
-        assert_shows(&fleet, "9", false);
+        assert_current(&fleet, "9", false);
         assert!((1..=9).all(|value| fleet.was_delivered(&value.to_string())));
     }
 }
@@ -101,7 +101,7 @@ fn values_that_lost_in_a_merge_on_a_relay_are_delivered() {
             fleet.merge(A, B);
             assert!(fleet.was_delivered(value), "{value}");
         }
-        assert_eq!((fleet.shown(), fleet.is_diverged()), (fleet.held(B), false));
+        assert_eq!((fleet.current_value(), fleet.is_diverged()), (fleet.held(B), false));
     }
 }
 
@@ -114,7 +114,7 @@ fn recreated_history_is_delivered_change_by_change() {
     fleet.recreate(A, "first");
     fleet.update(A, "second");
     fleet.connect(A);
-    assert_shows(&fleet, "second", false);
+    assert_current(&fleet, "second", false);
     assert!(fleet.was_delivered("first"));
 }
 
@@ -124,10 +124,10 @@ fn document_that_is_written_again_after_its_tombstone_arrives() {
         fleet.connect(A);
         fleet.update(A, "old");
         fleet.delete(A);
-        assert_eq!(fleet.shown(), Value::Null);
+        assert_eq!(fleet.current_value(), Value::Null);
         fleet.recreate(A, "new");
         fleet.settle();
-        assert_shows(&fleet, "new", false);
+        assert_current(&fleet, "new", false);
     }
 }
 
@@ -141,10 +141,10 @@ fn write_that_was_overtaken_by_a_later_one_does_not_stay() {
         fleet.recreate(A, "later");
         let later = fleet.devices[A].document.clone();
         fleet.copy(B, A);
-        assert_shows(&fleet, "later", false);
+        assert_current(&fleet, "later", false);
         fleet.devices[A].document = later;
         fleet.settle();
-        assert_shows(&fleet, "later", false);
+        assert_current(&fleet, "later", false);
     }
 }
 
@@ -170,7 +170,7 @@ fn run(fleet: &mut Fleet, random: &mut SplitMix64, writers: u64, merges: bool) {
             13 => fleet.delete(writer),
             _ => fleet.settle(),
         }
-        assert_eq!(fleet.replayed(), fleet.shown());
+        assert_eq!(fleet.replayed(), fleet.current_value());
     }
     (0..fleet.devices.len()).for_each(|at| fleet.connect(at));
     fleet.settle();
@@ -184,14 +184,14 @@ fn document_equals_what_the_devices_agree_on_or_is_diverged() {
             let mut random = SplitMix64::seed_from_u64(seed);
             run(&mut fleet, &mut random, 3, seed % 2 == 0);
             let is_agreed = (1..3).all(|at| fleet.held(at) == fleet.held(0));
-            assert!(!is_agreed || fleet.is_diverged() || fleet.shown() == fleet.held(0));
+            assert!(!is_agreed || fleet.is_diverged() || fleet.current_value() == fleet.held(0));
 
             // Once the devices have merged, the divergence must clear.
             for _ in 0..2 {
                 (0..3).for_each(|at| fleet.merge(at, (at + 1) % 3));
             }
             fleet.settle();
-            let found = (fleet.shown(), fleet.replayed(), fleet.is_diverged());
+            let found = (fleet.current_value(), fleet.replayed(), fleet.is_diverged());
             assert_eq!(found, (fleet.held(0), fleet.held(0), false));
         }
     }
@@ -203,7 +203,7 @@ fn lagging_relays_never_silently_hide_the_last_write_of_a_single_writer() {
         for mut fleet in fleets(3) {
             println!("seed {seed}");
             run(&mut fleet, &mut SplitMix64::seed_from_u64(seed), 1, false);
-            assert!(fleet.shown() == fleet.held(A) || fleet.is_diverged());
+            assert!(fleet.current_value() == fleet.held(A) || fleet.is_diverged());
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::formation::observe;
 use crate::link::connection::Arrival;
 
 /// Builds a document whose second change has patches too large for the journal, because each has a long key.
-fn outgrown() -> (Automerge, Automerge) {
+fn oversized() -> (Automerge, Automerge) {
     let mut document = AutoCommit::new();
     let map = document.put_object(ROOT, "k".repeat(2 << 20), ObjType::Map).unwrap();
     document.commit();
@@ -29,11 +29,11 @@ fn outgrown() -> (Automerge, Automerge) {
 #[tokio::test]
 async fn change_with_oversized_patches_is_rejected_and_other_devices_keep_syncing() {
     let mut bench = Bench::new();
-    let (before, after) = outgrown();
+    let (before, after) = oversized();
     bench.push("docs:a", &after);
     bench.submit().await;
     bench.settled().await;
-    assert!(bench.answered().is_empty());
+    assert!(bench.replied_documents().is_empty());
     assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 1, "the first change is small");
     assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
     bench.push("docs:a", &after);
@@ -43,17 +43,17 @@ async fn change_with_oversized_patches_is_rejected_and_other_devices_keep_syncin
     bench.observation.connect(2, device(2));
     let mut other = before.with_actor(ActorId::random());
     other.transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "n", 1)).unwrap();
-    bench.say(2, "docs:a", everything(&other));
+    bench.send_message(2, "docs:a", everything(&other));
     bench.submit().await;
     bench.settled().await;
-    assert_eq!(bench.answered(), ["docs:a"]);
+    assert_eq!(bench.replied_documents(), ["docs:a"]);
     assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 2);
 }
 
 #[tokio::test]
 async fn document_on_hold_can_be_deleted() {
     let mut bench = Bench::new();
-    bench.push("docs:a", &outgrown().1);
+    bench.push("docs:a", &oversized().1);
     let tombstone = DocumentMessage::Tombstone {
         key: "docs:a".into(),
         deleted_by: "node-a".into(),
@@ -70,7 +70,7 @@ async fn document_on_hold_can_be_deleted() {
 #[tokio::test]
 async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
     let mut bench = Bench::new();
-    let shares = Arc::new(Semaphore::new(100));
+    let permits = Arc::new(Semaphore::new(100));
     let mut frames = VecDeque::new();
     for at in 0..20 {
         let mut document = written(1);
@@ -81,15 +81,15 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
             .unwrap();
         let payload = everything(&document).encode().into();
         let frame = Frame { key: format!("docs:{at}"), kind: FrameKind::DeltaSync, payload };
-        let share = Arc::clone(&shares).try_acquire_owned().unwrap();
-        frames.push_back(Arrival::Frame { link: LINK, frame, is_listed: false, share });
+        let permit = Arc::clone(&permits).try_acquire_owned().unwrap();
+        frames.push_back(Arrival::Frame { link: LINK, frame, is_listed: false, permit });
     }
     let metrics = bench.proposer.metrics.clone();
     let mut seen = Vec::new();
     let mut rounds = 0;
     while !frames.is_empty() {
         observe(&mut bench.observation, &mut frames, &metrics).unwrap();
-        assert_eq!(shares.available_permits(), 100 - frames.len());
+        assert_eq!(permits.available_permits(), 100 - frames.len());
         while let Some(item) = bench.observation.next_item() {
             seen.push(item.document.to_string());
         }

@@ -14,7 +14,7 @@ use peat_gateway_state::ids::DocumentKey;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::fake_journal::{FakeJournal, Mode, SECRET};
-use super::observer::{Observer, PATIENCE, app, node, org, put, static_peer};
+use super::observer::{Observer, WAIT_TIMEOUT, app, node, org, put, static_peer};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repeats_no_event() {
@@ -25,7 +25,7 @@ async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repe
     }
     let journal = FakeJournal::new();
     let observer = Observer::start(journal.clone(), vec![static_peer("node-a", &node_a)]);
-    observer.holds(&node_a, "first transfer").await;
+    observer.wait_until_synced(&node_a, "first transfer").await;
     assert_eq!(observer.peers.connected(&org(), &app()).len(), 1);
 
     for number in 0..50 {
@@ -35,21 +35,21 @@ async fn five_hundred_documents_updates_and_deletions_arrive_and_a_failover_repe
         let key = format!("docs:{}", number * 10 + 2);
         node_a.write(&Change::Delete { key, reason: None }).unwrap();
     }
-    observer.holds(&node_a, "updates and deletions").await;
+    observer.wait_until_synced(&node_a, "updates and deletions").await;
 
     node_a.set_online(false).await.unwrap();
     for number in 0..30 {
         put(&node_a, format!("docs:late-{number}"), number);
     }
     node_a.set_online(true).await.unwrap();
-    observer.holds(&node_a, "after it was offline").await;
+    observer.wait_until_synced(&node_a, "after it was offline").await;
     observer.stop().await;
 
     // Under a new leader, committed events stay, new changes arrive, and nothing is journaled twice.
     let events = journal.stored.lock().unwrap().events.len();
     put(&node_a, "docs:after-failover".into(), 1);
     let observer = Observer::start(journal.clone(), vec![static_peer("node-a", &node_a)]);
-    observer.holds(&node_a, "after the failover").await;
+    observer.wait_until_synced(&node_a, "after the failover").await;
     assert_eq!(journal.stored.lock().unwrap().events.len(), events + 1);
     assert_eq!(observer.metrics.changes_known.get(), 0, "nothing known was proposed again");
     assert_eq!(observer.metrics.frames_malformed.get(), 0);
@@ -67,17 +67,17 @@ async fn nothing_is_relayed_between_two_devices_and_both_are_observed() {
     put(&node_b, "docs:shared".into(), 4);
     let peers = vec![static_peer("node-a", &node_a), static_peer("node-b", &node_b)];
     let observer = Observer::start(FakeJournal::new(), peers);
-    let began = Instant::now();
+    let started = Instant::now();
     let shared = DocumentKey::from_trusted("docs:shared");
     while observer.documents().len() < 3 || observer.journal.hashes(&app(), &shared).len() < 2 {
-        assert!(began.elapsed() < PATIENCE, "{:?}", observer.documents());
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{:?}", observer.documents());
         sleep(Duration::from_millis(50)).await;
     }
     // A further round on both links would carry whatever could be relayed.
     put(&node_a, "docs:shared".into(), 5);
     put(&node_b, "docs:shared".into(), 6);
     while observer.journal.hashes(&app(), &shared).len() < 4 {
-        assert!(began.elapsed() < PATIENCE, "{:?}", observer.documents());
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{:?}", observer.documents());
         sleep(Duration::from_millis(50)).await;
     }
     assert!(node_a.document("docs:b").is_none() && node_b.document("docs:a").is_none());
@@ -95,15 +95,15 @@ async fn an_unknown_outcome_closes_the_links_and_everything_arrives_afterwards()
     journal.set_mode(Mode::Unknown);
     let observer = Observer::start(journal.clone(), vec![static_peer("node-a", &node_a)]);
     put(&node_a, "docs:a".into(), 1);
-    let began = Instant::now();
+    let started = Instant::now();
     while observer.metrics.restarts.get() < 2 {
-        assert!(began.elapsed() < PATIENCE, "device {}", node_a.status());
+        assert!(started.elapsed() < WAIT_TIMEOUT, "device {}", node_a.status());
         sleep(Duration::from_millis(20)).await;
     }
     let gateway = identity::endpoint_id(&SECRET, "gateway");
     assert!(node_a.acknowledged(&gateway).values().all(|hashes| hashes.is_empty()));
-    journal.set_mode(Mode::Decides);
-    observer.holds(&node_a, "after the outcome is known again").await;
+    journal.set_mode(Mode::Commits);
+    observer.wait_until_synced(&node_a, "after the outcome is known again").await;
     observer.stop().await;
     node_a.stop().await;
 }
@@ -116,23 +116,23 @@ async fn formation_keeps_its_port_across_restarts() {
     let gateway = PeerAddress { id, sockets: vec![bind] };
     let node_a = node("node-a", |config| config.peers = vec![gateway]).await;
     put(&node_a, "docs:a".into(), 1);
-    observer.holds(&node_a, "from a device that dials").await;
+    observer.wait_until_synced(&node_a, "from a device that dials").await;
     for change in 0..3 {
         let peer = format!("nobody-{change}@127.0.0.1:9");
         observer.formations.send_modify(|all| all[0].static_peers = vec![peer]);
         put(&node_a, format!("docs:b-{change}"), 1);
-        observer.holds(&node_a, "after its peers have changed").await;
+        observer.wait_until_synced(&node_a, "after its peers have changed").await;
     }
     // An unresponsive device is being dialed, which keeps the port bound for a while.
     observer.journal.set_mode(Mode::Unknown);
     put(&node_a, "docs:c".into(), 1);
-    let began = Instant::now();
+    let started = Instant::now();
     while observer.metrics.restarts.get() < 2 {
-        assert!(began.elapsed() < PATIENCE, "device {}", node_a.status());
+        assert!(started.elapsed() < WAIT_TIMEOUT, "device {}", node_a.status());
         sleep(Duration::from_millis(20)).await;
     }
-    observer.journal.set_mode(Mode::Decides);
-    observer.holds(&node_a, "after an unknown outcome").await;
+    observer.journal.set_mode(Mode::Commits);
+    observer.wait_until_synced(&node_a, "after an unknown outcome").await;
     observer.stop().await;
     node_a.stop().await;
 }
@@ -152,8 +152,8 @@ async fn device_that_never_redials_is_dialed_after_the_gateway_closes_its_link()
     let payload = Bytes::from_static(b"not a sync message");
     let malformed = Frame { key: "docs:a".into(), kind: FrameKind::DeltaSync, payload };
     let until_closed = async { while link.send(malformed.clone()).await.is_ok() {} };
-    timeout(PATIENCE, until_closed).await.expect("the gateway closes the link");
-    let dialed = timeout(PATIENCE, acceptor.accept()).await.expect("the gateway dials");
+    timeout(WAIT_TIMEOUT, until_closed).await.expect("the gateway closes the link");
+    let dialed = timeout(WAIT_TIMEOUT, acceptor.accept()).await.expect("the gateway dials");
     assert_eq!(dialed.unwrap().unwrap().peer_id(), id);
     observer.stop().await;
     device.close().await;

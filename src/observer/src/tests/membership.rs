@@ -7,18 +7,18 @@ use peat_gateway_state::ids::PublicKey;
 use tokio::time::{Instant, sleep};
 
 use super::fake_journal::{FakeJournal, SECRET};
-use super::observer::{Observer, PATIENCE, node, put, static_peer};
+use super::observer::{Observer, WAIT_TIMEOUT, node, put, static_peer};
 
 /// Deadline for a revocation to close a link.
-const OUT_WITHIN: Duration = Duration::from_secs(1);
+const DISCONNECT_DEADLINE: Duration = Duration::from_secs(1);
 
 async fn wait(what: &str, condition: impl Fn() -> bool) -> Duration {
-    let began = Instant::now();
+    let started = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < PATIENCE, "timed out waiting for {what}");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "timed out waiting for {what}");
         sleep(Duration::from_millis(5)).await;
     }
-    began.elapsed()
+    started.elapsed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -32,7 +32,7 @@ async fn revoked_device_is_disconnected_within_a_second_and_the_others_are_notif
     let key = PublicKey(*identity::endpoint_id(&SECRET, "lost").as_bytes());
     journal.stored.lock().unwrap().revoked.insert(key);
     let took = wait("the link to close", || lost.status().links == 0).await;
-    assert!(took < OUT_WITHIN, "{took:?}");
+    assert!(took < DISCONNECT_DEADLINE, "{took:?}");
     put(&lost, "docs:late".into(), 2);
     observer.stop().await;
 
@@ -42,9 +42,9 @@ async fn revoked_device_is_disconnected_within_a_second_and_the_others_are_notif
     let peers = vec![static_peer("lost", &lost), static_peer("other", &other)];
     let observer = Observer::start(journal, peers);
     wait("the other device's document", || observer.documents().contains_key("docs:other")).await;
-    let told = format!("revocations:{}", hex::encode(key.0));
-    wait("the revocation document", || other.documents().contains_key(&told)).await;
-    assert_eq!(other.documents()[&told].json["reason"], "lost");
+    let revocation_key = format!("revocations:{}", hex::encode(key.0));
+    wait("the revocation document", || other.documents().contains_key(&revocation_key)).await;
+    assert_eq!(other.documents()[&revocation_key].json["reason"], "lost");
     wait("the revoked device's rejection", || observer.metrics.nodes_refused.get() == 1).await;
     assert!(!observer.documents().contains_key("docs:late"));
     observer.stop().await;

@@ -35,7 +35,7 @@ use crate::metrics::Metrics;
 use crate::organization::Organization;
 
 /// How long anything may take on a busy machine.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The ID of the formation that the tests observe.
 pub(super) const APP: &str = "alpha";
 
@@ -115,10 +115,10 @@ impl Observer {
     }
 
     pub(super) async fn stop(self) {
-        let began = Instant::now();
+        let started = Instant::now();
         self.shutdown.cancel();
         self.task.await.unwrap();
-        assert!(began.elapsed() <= Duration::from_secs(3), "it took {:?}", began.elapsed());
+        assert!(started.elapsed() <= Duration::from_secs(3), "it took {:?}", started.elapsed());
     }
 
     /// The journal's documents as JSON; deleted ones are null.
@@ -140,8 +140,8 @@ impl Observer {
             .collect()
     }
 
-    pub(super) async fn holds(&self, node: &MeshNode, what: &str) {
-        let began = Instant::now();
+    pub(super) async fn wait_until_synced(&self, node: &MeshNode, what: &str) {
+        let started = Instant::now();
         loop {
             let mut wanted: BTreeMap<String, Value> =
                 node.documents().into_iter().map(|(key, state)| (key, state.json)).collect();
@@ -153,7 +153,7 @@ impl Observer {
                 return;
             }
             assert!(
-                began.elapsed() < PATIENCE,
+                started.elapsed() < WAIT_TIMEOUT,
                 "{what}: {} of {} documents; device {}; frames {} replies {} malformed {} restarts {}",
                 ours.len(),
                 wanted.len(),

@@ -12,7 +12,7 @@ use peat_gateway_state::ids::DocumentKey;
 use tokio::time::{Instant, sleep};
 
 use super::fake_journal::{FakeJournal, Mode, SECRET};
-use super::observer::{Observer, PATIENCE, app, node, org, put, static_peer};
+use super::observer::{Observer, WAIT_TIMEOUT, app, node, org, put, static_peer};
 use crate::document::replica::materialize;
 use crate::journal::Journal as _;
 
@@ -35,9 +35,9 @@ fn put_all(node: &MeshNode, documents: u64) {
 }
 
 async fn wait(what: &str, condition: impl Fn() -> bool) {
-    let began = Instant::now();
+    let started = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < PATIENCE, "timed out waiting for {what}");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "timed out waiting for {what}");
         sleep(POLL_INTERVAL).await;
     }
 }
@@ -52,8 +52,8 @@ async fn backlog_larger_than_all_queues_arrives_and_its_progress_is_shown() {
     let behind =
         || observer.peers.connected(&org(), &app()).first().map(|peer| peer.documents_behind);
     wait("a device with a backlog", || behind() > Some(0)).await;
-    observer.journal.set_mode(Mode::Decides);
-    observer.holds(&node, "a large backlog").await;
+    observer.journal.set_mode(Mode::Commits);
+    observer.wait_until_synced(&node, "a large backlog").await;
     wait("the end of the backlog", || behind() == Some(0)).await;
     assert_eq!(observer.metrics.links_unanswered.get(), 0, "one link was enough");
     observer.stop().await;
@@ -80,7 +80,7 @@ async fn write_that_a_device_suppresses_arrives_within_seconds() {
     })
     .await;
     put_all(&node, 300);
-    observer.holds(&node, "the backlog").await;
+    observer.wait_until_synced(&node, "the backlog").await;
 
     for key in ["docs:twice", "platforms:twice"] {
         // A busy machine may stretch the 50 ms beyond the device's cooldown.
@@ -183,7 +183,7 @@ async fn silent_inbound_peer_is_dialed_only_if_it_is_a_static_peer() {
 
     let peer = static_peer("node-old", &node);
     observer.formations.send_modify(|all| all[0].static_peers = vec![peer]);
-    observer.holds(&node, "once it is a static peer").await;
+    observer.wait_until_synced(&node, "once it is a static peer").await;
     observer.stop().await;
     node.stop().await;
 }
@@ -191,14 +191,14 @@ async fn silent_inbound_peer_is_dialed_only_if_it_is_a_static_peer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn device_with_a_wrong_secret_is_counted_until_it_is_removed() {
     let config = NodeConfig::new("stranger", "alpha", [1; 32].into());
-    let stranger = MeshNode::start(config).await.unwrap();
-    let PeerAddress { id, sockets } = stranger.address();
+    let outsider = MeshNode::start(config).await.unwrap();
+    let PeerAddress { id, sockets } = outsider.address();
     let observer = Observer::start(FakeJournal::new(), vec![format!("{id}@{}", sockets[0])]);
     wait("the device to be counted", || observer.metrics.nodes_refused.get() == 1).await;
     observer.formations.send_modify(|all| all[0].static_peers.clear());
     wait("the device to be removed", || observer.metrics.nodes_refused.get() == 0).await;
     observer.stop().await;
-    stranger.stop().await;
+    outsider.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -207,7 +207,7 @@ async fn idle_mesh_puts_almost_no_load_on_its_devices() {
     let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
     put_all(&node, 300);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
-    observer.holds(&node, "everything").await;
+    observer.wait_until_synced(&node, "everything").await;
     let mut quiet = node.status();
     loop {
         // Longer than the delay of the probes that follow the last change.
@@ -241,7 +241,7 @@ async fn polling_device_does_not_open_its_circuit_breaker_for_the_gateway() {
     let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
     put_all(&node, 150);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
-    observer.holds(&node, "everything").await;
+    observer.wait_until_synced(&node, "everything").await;
     let offered = node.status().pushed;
     wait("three rounds of offers", || {
         assert_eq!(node.status().blocked_peers, 0, "{}", node.status());
@@ -249,7 +249,7 @@ async fn polling_device_does_not_open_its_circuit_breaker_for_the_gateway() {
     })
     .await;
     put(&node, "docs:new".into(), 1);
-    observer.holds(&node, "the new document").await;
+    observer.wait_until_synced(&node, "the new document").await;
     observer.stop().await;
     node.stop().await;
 }

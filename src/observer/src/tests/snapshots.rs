@@ -19,10 +19,10 @@ fn change(document: &mut Automerge, value: i64) {
     document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "n", value)).unwrap();
 }
 
-fn show(bench: &mut Bench, payload: Vec<u8>) {
-    let sighting =
+fn send_snapshot(bench: &mut Bench, payload: Vec<u8>) {
+    let message =
         DocumentMessage::Snapshot { key: KEY.into(), payload: payload.into(), is_listed: false };
-    bench.observation.take(LINK, sighting, Instant::now()).unwrap();
+    bench.observation.take(LINK, message, Instant::now()).unwrap();
 }
 
 async fn journal(bench: &mut Bench) {
@@ -42,12 +42,12 @@ fn last_event(bench: &Bench) -> (EventBody, String) {
 async fn growing_history_is_journaled_incrementally() {
     let mut bench = Bench::new();
     let mut document = written(200);
-    show(&mut bench, document.save());
+    send_snapshot(&mut bench, document.save());
     journal(&mut bench).await;
     assert!(matches!(last_event(&bench).0, EventBody::Snapshot { .. }));
     for value in 1000..1010 {
         change(&mut document, value);
-        show(&mut bench, document.save());
+        send_snapshot(&mut bench, document.save());
         journal(&mut bench).await;
         let (body, content) = last_event(&bench);
         let EventBody::Extension { hashes, changes, .. } = body else { panic!("{body:?}") };
@@ -63,21 +63,21 @@ async fn snapshot_with_known_heads_is_not_loaded_even_by_a_new_leader() {
     let mut document = written(3);
     let old = document.save();
     change(&mut document, 9);
-    show(&mut bench, document.save());
+    send_snapshot(&mut bench, document.save());
     journal(&mut bench).await;
     for payload in [document.save(), old.clone()] {
         // The heads identify the document, so the corrupt bytes after them are never read.
-        let mut torn = payload.clone();
-        let end = torn.len() - 20;
-        torn[end..].fill(0);
-        show(&mut bench, torn);
+        let mut corrupt = payload.clone();
+        let end = corrupt.len() - 20;
+        corrupt[end..].fill(0);
+        send_snapshot(&mut bench, corrupt);
     }
     let metrics = &bench.proposer.metrics;
     assert_eq!((metrics.snapshots_known.get(), metrics.frames_malformed.get()), (2, 0));
     assert!(!bench.observation.has_items());
 
     let mut next = Bench::over(bench.journal.clone());
-    show(&mut next, old);
+    send_snapshot(&mut next, old);
     assert_eq!(next.proposer.metrics.snapshots_known.get(), 1);
 }
 
@@ -85,7 +85,7 @@ async fn snapshot_with_known_heads_is_not_loaded_even_by_a_new_leader() {
 async fn deleted_document_that_a_device_still_has_is_restored() {
     let mut bench = Bench::new();
     let document = written(3);
-    show(&mut bench, document.save());
+    send_snapshot(&mut bench, document.save());
     journal(&mut bench).await;
     let tombstone = DocumentMessage::Tombstone {
         key: KEY.into(),
@@ -101,11 +101,11 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
 
     // The device may not have received the tombstone yet.
     deleted_at(&bench, unix_ms());
-    show(&mut bench, document.save());
+    send_snapshot(&mut bench, document.save());
     assert!(!bench.observation.has_items());
     // The device has had time to receive the tombstone.
     deleted_at(&bench, unix_ms() - 60_000);
-    show(&mut bench, document.save());
+    send_snapshot(&mut bench, document.save());
     journal(&mut bench).await;
     assert_eq!(last_event(&bench).1, "{\"n\":2}");
     let is_deleted =
@@ -113,7 +113,7 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
     assert!(!is_deleted(&bench));
     // Devices resend their documents and tombstones indefinitely.
     let events = bench.journal.stored.lock().unwrap().events.len();
-    show(&mut bench, document.save());
+    send_snapshot(&mut bench, document.save());
     bench.observation.take(LINK, tombstone, Instant::now()).unwrap();
     assert!(!bench.observation.has_items() && !is_deleted(&bench));
     assert_eq!(bench.journal.stored.lock().unwrap().events.len(), events);
@@ -126,7 +126,7 @@ async fn json_stored_in_one_field_is_unwrapped_for_sinks() {
     let json = br#"{"name": "alpha", "position": [48.1, 11.5]}"#;
     document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "data", json.to_vec())).unwrap();
     bench.push("reports:1", &document);
-    show(&mut bench, document.save());
+    send_snapshot(&mut bench, document.save());
     bench.submit().await;
     bench.settled().await;
     let stored = bench.journal.stored.lock().unwrap();

@@ -134,18 +134,18 @@ impl World {
         if state.kind == Kind::Forgets {
             state.state = Node::fresh_state(Kind::Forgets);
         }
-        self.speak(node);
+        self.send_next(node);
     }
 
     /// Merges one device's document into another's, bypassing the observer.
     fn gossip(&mut self, from: usize, to: usize) {
         let mut other = self.nodes[from].document.fork();
         self.nodes[to].document.merge(&mut other).unwrap();
-        self.speak(to);
+        self.send_next(to);
     }
 
     /// Sends a device's next sync message, if there is one.
-    fn speak(&mut self, node: usize) {
+    fn send_next(&mut self, node: usize) {
         let state = &mut self.nodes[node];
         let Some(message) = state.document.generate_sync_message(&mut state.state) else { return };
         state.sent.extend(chunks::changes_of(&message).unwrap().iter().map(Change::hash));
@@ -161,7 +161,7 @@ impl World {
         self.observation.connect(self.links, device(node as u8));
         self.nodes[node].link = self.links;
         self.nodes[node].state = Node::fresh_state(self.nodes[node].kind);
-        self.speak(node);
+        self.send_next(node);
     }
 
     /// Simulates a new leader, which knows only the committed changes.
@@ -218,12 +218,12 @@ impl World {
             && self.nodes[node].link == link
         {
             self.delivered += 1;
-            self.check_answer(node, &message);
+            self.check_reply(node, &message);
             let state = &mut self.nodes[node];
             state.document.receive_sync_message(&mut state.state, message).unwrap();
-            self.speak(node);
+            self.send_next(node);
         }
-        for SyncReply { link, payload, .. } in self.observation.take_answers() {
+        for SyncReply { link, payload, .. } in self.observation.take_replies() {
             let Some(node) = self.nodes.iter().position(|node| node.link == link) else { continue };
             if self.random.below(100) >= self.loss_percent {
                 let message = Message::decode(&payload).unwrap();
@@ -232,11 +232,11 @@ impl World {
             }
         }
         assert!(self.observation.take_closing().is_empty(), "no link misbehaved");
-        let is_underway = !self.to_gateway.is_empty() || !self.to_node.is_empty();
-        is_underway || self.observation.has_items() || self.observation.waits()
+        let is_in_flight = !self.to_gateway.is_empty() || !self.to_node.is_empty();
+        is_in_flight || self.observation.has_items() || self.observation.has_pending_replies()
     }
 
-    fn run_to_quiet(&mut self) {
+    fn run_until_idle(&mut self) {
         self.delivered = 0;
         while self.step() {
             assert!(self.delivered < MESSAGES_MAX, "the exchange never ends");
@@ -244,7 +244,7 @@ impl World {
     }
 
     /// Checks that a reply relays nothing: it mentions only changes that the device had.
-    fn check_answer(&self, node: usize, message: &Message) {
+    fn check_reply(&self, node: usize, message: &Message) {
         assert!(message.changes.is_empty(), "a reply carried changes");
         assert!(message.flags.is_none(), "a reply carried flags");
         let node = &self.nodes[node];
@@ -323,7 +323,7 @@ fn committed_changes_become_the_union_of_all_devices_and_nothing_is_relayed() {
         for node in 0..world.nodes.len() {
             world.reconnect(node);
         }
-        world.run_to_quiet();
+        world.run_until_idle();
         world.check_complete();
     }
 }
@@ -334,12 +334,12 @@ fn lost_messages_are_requested_again_without_a_reconnect_and_the_exchange_ends()
         println!("seed {seed}");
         let mut world = World::new(seed, &[Kind::Stock]);
         world.edit(0);
-        world.run_to_quiet();
+        world.run_until_idle();
         // The device's message is silently lost, and the device makes another change.
         world.edit(0);
         world.to_gateway.clear();
         world.edit(0);
-        world.run_to_quiet();
+        world.run_until_idle();
         world.check_complete();
     }
 }
@@ -350,12 +350,12 @@ fn after_a_failover_only_what_is_missing_is_sent() {
         println!("seed {seed}");
         let mut world = World::new(seed, &[Kind::Stock, Kind::Forgets]);
         world.share_history();
-        world.run_to_quiet();
+        world.run_until_idle();
         for _ in 0..30 {
             let node = world.random.below(2) as usize;
             world.edit(node);
         }
-        world.run_to_quiet();
+        world.run_until_idle();
         let committed = world.journal.hashes(&world.app, &world.document);
         // The leader is down while the devices keep writing.
         for _ in 0..5 {
@@ -363,7 +363,7 @@ fn after_a_failover_only_what_is_missing_is_sent() {
         }
         world.to_gateway.clear();
         world.failover();
-        world.run_to_quiet();
+        world.run_until_idle();
         world.check_complete();
         let mut sent: Vec<_> =
             world.nodes.iter().flat_map(|node| &node.sent).map(|hash| Hash32(hash.0)).collect();
@@ -380,15 +380,15 @@ fn device_in_sync_is_confirmed_once_and_gets_no_further_messages() {
     world.edit(0);
     world.to_gateway.clear();
     world.reconnect(0);
-    world.run_to_quiet();
+    world.run_until_idle();
     let before = world.delivered;
     assert!(before <= 4, "heads, request, change, confirmation; not {before}");
     // The device resets its state, immediately and after a pause. A confirmation triggers one reset message.
     for (wait, delivered) in [(Duration::ZERO, 1), (Duration::from_secs(5), 3)] {
         world.now += wait;
         world.nodes[0].state = State::new();
-        world.speak(0);
-        world.run_to_quiet();
+        world.send_next(0);
+        world.run_until_idle();
         assert_eq!(world.delivered, delivered, "an announcement, confirmed only after a pause");
     }
 }
@@ -399,13 +399,13 @@ fn device_that_lost_and_recreated_the_document_replaces_it() {
     for _ in 0..3 {
         world.edit(0);
     }
-    world.run_to_quiet();
+    world.run_until_idle();
     let lost = world.nodes[0].document.fork();
     world.nodes[0].lost.extend(lost.get_changes(&[]).iter().map(Change::hash));
     world.nodes[0].document = Automerge::new();
     world.nodes[0].state = State::new();
     world.edit(0);
-    world.run_to_quiet();
+    world.run_until_idle();
     let all: BTreeSet<Hash32> = world.nodes[0]
         .document
         .get_changes(&[])
@@ -424,7 +424,7 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot(
     for _ in 0..4 {
         world.edit(0);
     }
-    world.run_to_quiet();
+    world.run_until_idle();
     let mut rebased = Automerge::new();
     rebased
         .transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "only", "latest"))
@@ -440,7 +440,7 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot(
     assert!(!world.observation.has_items(), "a snapshot is journaled once");
     assert_eq!(world.observation.replica_json(&world.document).unwrap(), r#"{"only":"latest"}"#);
     world.edit(0);
-    world.run_to_quiet();
+    world.run_until_idle();
     let stored =
         world.journal.stored_document(&org(), &world.app, &world.document).unwrap().unwrap();
     assert_eq!(
@@ -456,21 +456,21 @@ fn requests_without_progress_stop_and_resume_after_a_delay() {
     let (_, link, announcement) = world.to_gateway.pop_back().unwrap();
     world.to_gateway.clear();
     let payload = Bytes::from(announcement.encode());
-    let mut answers = 0;
-    let mut say = |world: &mut World| {
-        let sighting = DocumentMessage::Sync {
+    let mut replies = 0;
+    let mut send_message = |world: &mut World| {
+        let message = DocumentMessage::Sync {
             key: "docs:one".into(),
             payload: payload.clone(),
             is_listed: false,
         };
-        world.observation.take(link, sighting, world.now).unwrap();
-        answers += world.observation.take_answers().len();
-        answers
+        world.observation.take(link, message, world.now).unwrap();
+        replies += world.observation.take_replies().len();
+        replies
     };
     for _ in 0..50 {
-        say(&mut world);
+        send_message(&mut world);
     }
-    assert_eq!(say(&mut world), 3);
+    assert_eq!(send_message(&mut world), 3);
     world.now += Duration::from_secs(6);
-    assert_eq!(say(&mut world), 4);
+    assert_eq!(send_message(&mut world), 4);
 }

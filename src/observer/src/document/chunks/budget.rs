@@ -41,7 +41,7 @@ impl DecodeBudget {
     ///
     /// # Errors
     /// The chunk exceeds the budget or is malformed.
-    pub(super) fn cover(&mut self, kind: ChunkType, body: &[u8]) -> Result<(), ChunkError> {
+    pub(super) fn charge_chunk(&mut self, kind: ChunkType, body: &[u8]) -> Result<(), ChunkError> {
         let rest = &mut &*body;
         match kind {
             ChunkType::Change | ChunkType::CompressedChange => {

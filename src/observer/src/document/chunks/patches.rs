@@ -28,7 +28,7 @@ const ACTION: u64 = 0x42;
 ///
 /// # Errors
 /// The patches would take too much memory.
-pub(crate) fn fit(document: &Automerge, change: &Change) -> Result<(), ChunkError> {
+pub(crate) fn check_size(document: &Automerge, change: &Change) -> Result<(), ChunkError> {
     let (chunk, _) = super::split(change.raw_bytes())?;
     let body = ChangeBody::read(chunk.body)?;
     let mut objects = Rows::of(&body, OBJECT_ACTOR).zip(Rows::of(&body, OBJECT_COUNTER));

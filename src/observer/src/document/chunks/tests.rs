@@ -125,16 +125,16 @@ fn automerge_panic_becomes_an_error() {
     let mut columns = puts(1);
     // An object whose counter matches no operation.
     columns.splice(..0, [(0x01, run(1, b"\x00")), (0x02, run(1, b"\x80\x80\x80\x80\x20"))]);
-    let refused = changes_of(&chunk(1, &change_body(&columns)));
-    assert!(matches!(refused, Err(ChunkError::Body(_))), "{refused:?}");
+    let result = changes_of(&chunk(1, &change_body(&columns)));
+    assert!(matches!(result, Err(ChunkError::Body(_))), "{result:?}");
 }
 
 #[test]
 fn small_chunks_that_expand_to_too_many_operations_are_rejected() {
     let too_large = |body: &[u8], what: &str| {
         for kind in [1, 2] {
-            let refused = changes_of(&chunk(kind, body));
-            assert!(matches!(refused, Err(ChunkError::TooLarge(_))), "{what}: {refused:?}");
+            let result = changes_of(&chunk(kind, body));
+            assert!(matches!(result, Err(ChunkError::TooLarge(_))), "{what}: {result:?}");
         }
     };
     too_large(&change_body(&puts(ENDLESS)), "the same operation");
@@ -193,10 +193,10 @@ fn duplicate_columns_and_actors_are_rejected() {
 #[test]
 fn many_chunks_of_one_message_share_its_limits() {
     let one = chunk(1, &change_body(&puts(1 << 20)));
-    let mut allowance = DecodeBudget::default();
+    let mut budget = DecodeBudget::default();
     let taken = (0..100).take_while(|_| {
         let (chunk, _) = split(&one).unwrap();
-        allowance.cover(chunk.kind, chunk.body).is_ok()
+        budget.charge_chunk(chunk.kind, chunk.body).is_ok()
     });
     assert_eq!(taken.count(), 16);
 }
@@ -210,7 +210,7 @@ fn deeply_nested_change_exceeds_the_patch_limit() {
     }
     let nested = document.get_changes(&[]).remove(0);
     let empty = Automerge::new();
-    assert!(matches!(patches::fit(&empty, &nested), Err(ChunkError::TooLarge(_))));
+    assert!(matches!(patches::check_size(&empty, &nested), Err(ChunkError::TooLarge(_))));
 
     // Builds the nesting over many changes. A few operations at the deepest level then exceed the limit.
     let mut document = AutoCommit::new();
@@ -228,7 +228,7 @@ fn deeply_nested_change_exceeds_the_patch_limit() {
     }
     let late = document.get_changes(&before).remove(0);
     let deep = Automerge::load(&{ deep }.save()).unwrap();
-    assert!(matches!(patches::fit(&deep, &late), Err(ChunkError::TooLarge(_))));
+    assert!(matches!(patches::check_size(&deep, &late), Err(ChunkError::TooLarge(_))));
 }
 
 #[test]
@@ -239,5 +239,5 @@ fn text_of_a_million_characters_fits_in_one_change() {
     let change = document.get_changes(&[]).remove(0);
     let found = changes_of(&change.clone().bytes()).unwrap();
     assert_eq!(found[0].hash(), change.hash());
-    patches::fit(&Automerge::new(), &found[0]).unwrap();
+    patches::check_size(&Automerge::new(), &found[0]).unwrap();
 }

@@ -5,7 +5,7 @@ use peat_gateway_mesh::json;
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::Hash32;
 
-use super::{AbsorbError, Replica, contents};
+use super::{ApplyError, Replica, contents};
 use crate::document::event;
 
 impl Replica {
@@ -23,13 +23,13 @@ impl Replica {
         &self,
         base: &[ChangeHash],
         changes: Vec<Change>,
-    ) -> Result<Self, AbsorbError> {
+    ) -> Result<Self, ApplyError> {
         let start = match base {
             [] => Automerge::new(),
-            _ => self.document.fork_at(base).map_err(|e| AbsorbError::Invalid(e.to_string()))?,
+            _ => self.document.fork_at(base).map_err(|e| ApplyError::Invalid(e.to_string()))?,
         };
         let mut version = Self::of(start);
-        version.absorb(changes).1.map_or(Ok(version), Err)
+        version.apply_all(changes).1.map_or(Ok(version), Err)
     }
 
     /// Returns the document's heads, sorted.
@@ -76,10 +76,10 @@ impl Replica {
     }
 
     /// Records an alternative's changes as known, and returns those that this document lacks.
-    pub(crate) fn note_alternative(&mut self, version: &Self) -> Vec<Hash32> {
-        let lacking: Vec<ChangeHash> = version.held.difference(&self.held).copied().collect();
-        self.replaced.extend(&lacking);
-        event::sorted(&lacking)
+    pub(crate) fn record_alternative(&mut self, version: &Self) -> Vec<Hash32> {
+        let missing: Vec<ChangeHash> = version.held.difference(&self.held).copied().collect();
+        self.replaced.extend(&missing);
+        event::sorted(&missing)
     }
 
     /// Replaces the document with `version` and returns a snapshot. `is_known` is set if the version may
@@ -91,7 +91,7 @@ impl Replica {
         &mut self,
         version: Self,
         is_known: bool,
-    ) -> Result<NewEvent, AbsorbError> {
+    ) -> Result<NewEvent, ApplyError> {
         let Self { document, held, actors, .. } = version;
         let new = held.difference(&self.held).copied().collect();
         self.replaced.extend(self.held.drain());
@@ -107,14 +107,14 @@ impl Replica {
     ///
     /// # Errors
     /// As [`Replica::replace`].
-    pub(crate) fn replay(&mut self, version: &Self) -> Result<Vec<NewEvent>, AbsorbError> {
+    pub(crate) fn replay(&mut self, version: &Self) -> Result<Vec<NewEvent>, ApplyError> {
         let mut events = Vec::new();
         let mut changes = version.document.get_changes(&[]);
         if !version.shares_changes(self) && !changes.is_empty() {
             let first = self.branch(&[], vec![changes.remove(0)])?;
             events.push(self.replace(first, false)?);
         }
-        let (rest, failure) = self.absorb(changes);
+        let (rest, failure) = self.apply_all(changes);
         events.extend(rest);
         failure.map_or(Ok(events), Err)
     }

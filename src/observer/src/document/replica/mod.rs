@@ -29,14 +29,14 @@ const CLOCKS_BYTES_MAX: usize = 512 << 20;
 
 /// Why a received change or snapshot can't be added to the document.
 #[derive(Debug, Error)]
-pub(crate) enum AbsorbError {
+pub(crate) enum ApplyError {
     /// A change exceeds the journal's size limit.
     #[error("a change of {0} bytes exceeds the journal's limit of {EVENT_BYTES_MAX} bytes")]
     TooLarge(usize),
     /// The resulting event is too large for the journal. The replica now differs from the committed
     /// state and must be rebuilt.
     #[error("a {what} of {bytes} bytes, including its patches, is too large for the journal")]
-    Outgrown {
+    EventTooLarge {
         /// Names what is too large, such as `document`.
         what: &'static str,
         /// The event's size.
@@ -44,16 +44,16 @@ pub(crate) enum AbsorbError {
     },
     /// Decoding the data would take too much memory.
     #[error(transparent)]
-    Unfolds(ChunkError),
+    DecodeLimit(ChunkError),
     /// Automerge rejected the data.
     #[error("failed to apply data from the device: {0}")]
     Invalid(String),
 }
 
-impl From<ChunkError> for AbsorbError {
+impl From<ChunkError> for ApplyError {
     fn from(error: ChunkError) -> Self {
         match error {
-            ChunkError::TooLarge(_) => Self::Unfolds(error),
+            ChunkError::TooLarge(_) => Self::DecodeLimit(error),
             _ => Self::Invalid(error.to_string()),
         }
     }
@@ -88,7 +88,7 @@ impl Replica {
     ///
     /// # Errors
     /// The stored bytes are not a valid Automerge document. Nothing is then sent or accepted for it.
-    pub(crate) fn load(stored: Option<StoredDocument>) -> Result<Self, AbsorbError> {
+    pub(crate) fn load(stored: Option<StoredDocument>) -> Result<Self, ApplyError> {
         let Some(stored) = stored else {
             return Ok(Self { knows_replaced: true, ..Self::default() });
         };
@@ -115,13 +115,13 @@ impl Replica {
         self.held.contains(hash) || self.replaced.contains(hash)
     }
 
-    /// Whether [`Replica::note_committed`] must be called before building replies.
-    pub(crate) fn misses_replaced(&self) -> bool {
+    /// Whether [`Replica::record_committed`] must be called before building replies.
+    pub(crate) fn needs_replaced_hashes(&self) -> bool {
         !self.knows_replaced
     }
 
     /// Records the hashes of every committed change of the document, including replaced changes.
-    pub(crate) fn note_committed(&mut self, hashes: &[Hash32]) {
+    pub(crate) fn record_committed(&mut self, hashes: &[Hash32]) {
         let hashes = hashes.iter().map(|hash| ChangeHash(hash.0));
         self.replaced.extend(hashes.filter(|hash| !self.held.contains(hash)));
         self.knows_replaced = true;
@@ -183,28 +183,31 @@ impl Replica {
     ///
     /// A change that is already held produces no event. On error, the events of the preceding changes are
     /// returned as well.
-    pub(crate) fn absorb(&mut self, changes: Vec<Change>) -> (Vec<NewEvent>, Option<AbsorbError>) {
+    pub(crate) fn apply_all(
+        &mut self,
+        changes: Vec<Change>,
+    ) -> (Vec<NewEvent>, Option<ApplyError>) {
         let mut events = Vec::new();
         let mut patches_bytes = 0;
-        let mut rejoined = false;
+        let mut is_history_restored = false;
         let mut failure = None;
         for change in changes {
             if self.holds(&change.hash()) {
                 continue;
             }
-            match self.absorb_one(&change, patches_bytes) {
+            match self.apply_one(&change, patches_bytes) {
                 Ok(Some(event)) => {
                     patches_bytes += event.patches.len();
                     events.push(event);
                 }
-                Ok(None) => rejoined = true,
+                Ok(None) => is_history_restored = true,
                 Err(error) => {
                     failure = Some(error);
                     break;
                 }
             }
         }
-        if rejoined {
+        if is_history_restored {
             // A new change depends on a history that a snapshot had replaced, which restores that history.
             // The restored changes are already known, so only a snapshot can deliver the merged document to
             // the state and the sinks. The snapshot covers the new changes too.
@@ -225,14 +228,14 @@ impl Replica {
     /// Applies a change and returns its event, or `None` if it belongs to a replaced history.
     ///
     /// `patches_bytes` is the size of the patches of the message's earlier changes.
-    fn absorb_one(
+    fn apply_one(
         &mut self,
         change: &Change,
         patches_bytes: usize,
-    ) -> Result<Option<NewEvent>, AbsorbError> {
+    ) -> Result<Option<NewEvent>, ApplyError> {
         let bytes = change.raw_bytes().len();
         if bytes > EVENT_BYTES_MAX {
-            return Err(AbsorbError::TooLarge(bytes));
+            return Err(ApplyError::TooLarge(bytes));
         }
         if patches_bytes > MESSAGE_PATCHES_BYTES_MAX {
             return Err(ChunkError::TooLarge("more patches than allowed per message").into());
@@ -241,12 +244,12 @@ impl Replica {
         if clocks_bytes(self.held.len() + 1, actors) > CLOCKS_BYTES_MAX {
             return Err(ChunkError::TooLarge("too many actors for this number of changes").into());
         }
-        patches::fit(&self.document, change)?;
+        patches::check_size(&self.document, change)?;
         let before = event::Storage::of(&self.document);
         let mut log = PatchLog::active();
         self.document
             .apply_changes_log_patches([change.clone()], &mut log)
-            .map_err(|error| AbsorbError::Invalid(error.to_string()))?;
+            .map_err(|error| ApplyError::Invalid(error.to_string()))?;
         self.held.insert(change.hash());
         self.actors = actors;
         self.bytes += bytes;
@@ -254,17 +257,18 @@ impl Replica {
             return Ok(None);
         }
         let patches = self.document.make_patches(&mut log);
-        journalled("change", event::of_change((before, &self.document), change, &patches)).map(Some)
+        check_event_size("change", event::of_change((before, &self.document), change, &patches))
+            .map(Some)
     }
 
     /// Merges a later or concurrent version of the same history and returns its event. `hash` is the event's
     /// change hash. `may_extend` is set if the cluster accepts an event with only the new changes.
-    pub(crate) fn absorb_snapshot(
+    pub(crate) fn apply_snapshot(
         &mut self,
         mut received: Self,
         hash: Hash32,
         may_extend: bool,
-    ) -> Result<NewEvent, AbsorbError> {
+    ) -> Result<NewEvent, ApplyError> {
         let heads_before = self.document.get_heads();
         let new: Vec<ChangeHash> = received.held.difference(&self.held).copied().collect();
         if received.contains(self) {
@@ -273,7 +277,7 @@ impl Replica {
         } else {
             self.document
                 .merge(&mut received.document)
-                .map_err(|error| AbsorbError::Invalid(error.to_string()))?;
+                .map_err(|error| ApplyError::Invalid(error.to_string()))?;
             (self.held, self.actors) = contents(&self.document);
         }
         for hash in &new {
@@ -285,7 +289,10 @@ impl Replica {
             // If there are many new changes, a snapshot is smaller, because they share its columns.
             if bytes < self.bytes {
                 self.bytes += bytes;
-                return journalled("document", event::of_extension(&self.document, hash, &added));
+                return check_event_size(
+                    "document",
+                    event::of_extension(&self.document, hash, &added),
+                );
             }
         }
         self.snapshot_event(hash, new)
@@ -302,7 +309,7 @@ impl Replica {
     }
 
     /// Records a tombstone's ID. Returns whether it is new to this replica.
-    pub(crate) fn note_event(&mut self, id: Hash32) -> bool {
+    pub(crate) fn record_event(&mut self, id: Hash32) -> bool {
         self.events.insert(id)
     }
 
@@ -316,13 +323,13 @@ impl Replica {
         &mut self,
         hash: Hash32,
         hashes: Vec<ChangeHash>,
-    ) -> Result<NewEvent, AbsorbError> {
+    ) -> Result<NewEvent, ApplyError> {
         let saved = self.document.save();
         if saved.len() > EVENT_BYTES_MAX {
-            return Err(AbsorbError::Outgrown { what: "document", bytes: saved.len() });
+            return Err(ApplyError::EventTooLarge { what: "document", bytes: saved.len() });
         }
         self.bytes = saved.len();
-        journalled("document", event::of_snapshot(&self.document, hash, hashes, saved))
+        check_event_size("document", event::of_snapshot(&self.document, hash, hashes, saved))
     }
 }
 
@@ -340,17 +347,20 @@ fn clocks_bytes(changes: usize, actors: usize) -> usize {
 }
 
 /// Rejects an event that is too large for the journal.
-pub(crate) fn journalled(what: &'static str, event: NewEvent) -> Result<NewEvent, AbsorbError> {
+pub(crate) fn check_event_size(
+    what: &'static str,
+    event: NewEvent,
+) -> Result<NewEvent, ApplyError> {
     let bytes = event::encoded_bytes(&event);
     if bytes > STAGED_BYTES_MAX {
-        return Err(AbsorbError::Outgrown { what, bytes });
+        return Err(ApplyError::EventTooLarge { what, bytes });
     }
     Ok(event)
 }
 
 /// Builds an Automerge document from the stored base and changes.
-pub(crate) fn materialize(stored: &StoredDocument) -> Result<Automerge, AbsorbError> {
-    let invalid = |error: &dyn std::fmt::Display| AbsorbError::Invalid(error.to_string());
+pub(crate) fn materialize(stored: &StoredDocument) -> Result<Automerge, ApplyError> {
+    let invalid = |error: &dyn std::fmt::Display| ApplyError::Invalid(error.to_string());
     let mut document = if stored.base.is_empty() {
         Automerge::new()
     } else {
@@ -413,12 +423,12 @@ mod tests {
         let mut theirs = ours.fork();
         ours.put(ROOT, "b", 1).unwrap();
         let mut replica = Replica::default();
-        replica.absorb(ours.get_changes(&[]));
+        replica.apply_all(ours.get_changes(&[]));
         let actors = replica.actors;
         for number in 0..3 {
             theirs.put(ROOT, "c", number).unwrap();
             let snapshot = Automerge::load(&theirs.save()).unwrap();
-            replica.absorb_snapshot(Replica::of(snapshot), Hash32([0; 32]), true).unwrap();
+            replica.apply_snapshot(Replica::of(snapshot), Hash32([0; 32]), true).unwrap();
         }
         assert_eq!(replica.actors, actors + 1);
         assert_eq!(replica.held.len(), 5);
@@ -433,7 +443,7 @@ mod tests {
         }
         let actors = CLOCKS_BYTES_MAX / 4;
         let mut replica = Replica { actors, ..Replica::default() };
-        let (events, failure) = replica.absorb(document.get_changes(&[]));
+        let (events, failure) = replica.apply_all(document.get_changes(&[]));
         assert_eq!(events.len(), 15, "the sixteenth change has a clock");
         assert!(failure.unwrap().to_string().contains("actors"));
     }

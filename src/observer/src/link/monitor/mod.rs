@@ -28,45 +28,45 @@ pub(crate) use pushes::PushCheck;
 use pushes::Pushes;
 
 /// Minimum interval between full sync requests.
-const ASK_PAUSE_MIN: Duration = Duration::from_secs(30);
+const FULL_SYNC_INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// How much the interval grows per document on the device. A slow device needs 1 to 2 ms per document.
-const ASK_PAUSE_PER_DOCUMENT: Duration = Duration::from_millis(60);
+const FULL_SYNC_INTERVAL_PER_DOCUMENT: Duration = Duration::from_millis(60);
 /// Maximum interval between full sync requests. Also applies to a device without changes.
-const ASK_PAUSE_MAX: Duration = Duration::from_secs(3600);
+const FULL_SYNC_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 /// A device that sends this many frames in a second is assumed to have dropped some, because released
 /// peat-mesh versions send at most 100.
 const BURST: u64 = 90;
 /// Divisor for the interval after a burst, when writes are likely to be missing.
-const BURST_PAUSE_DIVISOR: u32 = 10;
+const BURST_INTERVAL_DIVISOR: u32 = 10;
 /// How long a device must be idle before a full sync, so that a busy device isn't given more work.
-const CALM: Duration = Duration::from_secs(3);
+const IDLE_TIME: Duration = Duration::from_secs(3);
 /// Number of intervals after which a full sync is requested even if the device is never idle.
-const PAUSES_WITHOUT_CALM: u32 = 4;
+const BUSY_INTERVALS_MAX: u32 = 4;
 
 /// How long a new link is probed frequently. Released peat-mesh versions detect a dead connection after 30 s.
-const WATCHFUL_FOR: Duration = Duration::from_secs(90);
+const NEW_LINK_PERIOD: Duration = Duration::from_secs(90);
 /// Idle time after which a new link is probed. On an older link, it doubles with each response.
-const SILENCE_MIN: Duration = Duration::from_secs(5);
+const PROBE_INTERVAL_MIN: Duration = Duration::from_secs(5);
 /// Initial delay before changes that were announced but not sent are requested again. Doubles each time.
-const REMIND_PAUSE_MIN: Duration = Duration::from_secs(5);
+const REMINDER_DELAY_MIN: Duration = Duration::from_secs(5);
 /// Maximum idle time before a probe.
-const SILENCE_MAX: Duration = Duration::from_secs(300);
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(300);
 /// Timeout for the response to a probe.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(6);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
 /// Timeout for a device to start sending its first document list. A device doesn't respond to probes while
 /// it prepares a list.
 const LIST_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time allowed for a later list, for each document of the previous list, on top of
-/// [`ANSWER_TIMEOUT`].
+/// [`RESPONSE_TIMEOUT`].
 const LIST_TIMEOUT_PER_DOCUMENT: Duration = Duration::from_millis(30);
 /// A device that has never sent anything can't be probed, because it may have no documents. Its link is
 /// reconnected once after this time, by which the device must have detected that an older link is dead.
-const RENEWED_AFTER: Duration = Duration::from_secs(35);
+const SILENT_LINK_TIMEOUT: Duration = Duration::from_secs(35);
 /// How long after a failover a device may still drop the connection. Its idle timeout of 30 s starts with
 /// its first unacknowledged packet, up to 5 s after the previous leader died.
 const FAILOVER_WINDOW: Duration = Duration::from_secs(40);
 /// Idle time after which a device is probed in the failover window.
-const FAILOVER_SILENCE: Duration = Duration::from_millis(250);
+const FAILOVER_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// Response timeout in the failover window, counted from when the device has finished processing the probe.
 const FAILOVER_TIMEOUT: Duration = Duration::from_millis(1500);
 
@@ -74,23 +74,23 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_millis(1500);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LinkActivity {
     /// When the device last sent anything.
-    pub heard: Option<Instant>,
+    pub last_received: Option<Instant>,
     /// The total number of batch entries received on this link. Includes document lists, and changes from a
     /// device that batches them.
     pub listed: u64,
     /// The number of distinct documents mentioned since the last full sync request, plus the batch entries
     /// that are still to come.
-    pub named: u64,
+    pub distinct_documents: u64,
     /// The number of frames that the device sent outside of lists.
     pub frames: u64,
     /// Whether replies were dropped because the queue was full or the documents couldn't be journaled.
-    pub left_out: bool,
+    pub has_dropped_replies: bool,
     /// Whether the device has announced changes that it hasn't sent.
-    pub owes: bool,
+    pub has_outstanding_changes: bool,
     /// Whether the device is still processing something that it was sent.
-    pub works: bool,
+    pub is_processing: bool,
     /// The number of replies dequeued for the device so far.
-    pub answers: u64,
+    pub replies: u64,
 }
 
 impl LinkActivity {
@@ -104,24 +104,24 @@ impl LinkActivity {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum LinkAction {
     /// Request a full sync of the device's documents.
-    Ask,
+    FullSync,
     /// Probe the device with a sync message about one document.
-    Question,
+    DocumentProbe,
     /// Send a liveness probe, in the failover window.
-    Probe,
+    LivenessProbe,
     /// Request changes again that the device announced but didn't send, because a message was lost.
     Remind,
     /// Close the link and redial, because the device doesn't respond.
-    Unanswered,
+    Unresponsive,
     /// Close the link and redial once, because the device may have lost track of the link.
-    Unheard,
+    Silent,
 }
 
 /// Monitors one link for inactivity and missed changes.
 #[derive(Debug)]
 pub(crate) struct LinkMonitor {
-    began: Instant,
-    asked: Option<Instant>,
+    started: Instant,
+    full_sync_at: Option<Instant>,
     /// The count of listed entries at the last full sync request.
     listed_before: u64,
     /// The count of frames and listed entries at the last full sync request.
@@ -129,11 +129,11 @@ pub(crate) struct LinkMonitor {
     /// The number of documents in the device's last list.
     documents: u64,
     /// The number of new changes from the device since the last full sync request.
-    news: u64,
+    new_changes: u64,
     /// The count of received frames at the previous check.
     frames_before: u64,
     /// The count of dequeued replies at the previous check.
-    answers_before: u64,
+    replies_before: u64,
     /// Whether a second without frames has passed since the list, meaning that the listed changes arrived.
     has_paused: bool,
     /// Whether the device then sent a burst so large that it must have dropped changes. A burst of replies
@@ -141,19 +141,19 @@ pub(crate) struct LinkMonitor {
     has_burst: bool,
     /// Whether the last full sync request was the link's first, which fetches the backlog.
     is_backlog: bool,
-    questions: bool,
+    probes_enabled: bool,
     /// When the pending probe was sent, and the count of frames and entries received until then.
-    questioned: Option<(Instant, u64)>,
-    silence_max: Duration,
-    reminded: Instant,
-    remind_pause: Duration,
+    document_probe_at: Option<(Instant, u64)>,
+    probe_interval: Duration,
+    reminded_at: Instant,
+    reminder_delay: Duration,
     /// Whether to request a full sync instead of a probe, because there is no document to probe.
-    asks_instead: bool,
-    renews: bool,
+    needs_fallback_sync: bool,
+    reconnects_if_silent: bool,
     /// The end of the failover window, while it lasts.
     failover_ends: Option<Instant>,
     /// When the oldest liveness probe without a response was sent.
-    probed: Option<Instant>,
+    liveness_probe_at: Option<Instant>,
     pushes: Pushes,
     /// The last full sync request whose missing list was investigated.
     checked: Option<Instant>,
@@ -162,30 +162,30 @@ pub(crate) struct LinkMonitor {
 }
 
 impl LinkMonitor {
-    /// Starts monitoring a link. `questions` enables probes, for devices that may lose track of a connection.
-    /// `renews` allows reconnecting a link that has never received anything.
-    pub(crate) fn new(now: Instant, questions: bool, renews: bool) -> Self {
+    /// Starts monitoring a link. `probes_enabled` enables probes, for devices that may lose track of a connection.
+    /// `reconnects_if_silent` allows reconnecting a link that has never received anything.
+    pub(crate) fn new(now: Instant, probes_enabled: bool, reconnects_if_silent: bool) -> Self {
         Self {
-            began: now,
-            asked: None,
+            started: now,
+            full_sync_at: None,
             listed_before: 0,
             sent_before: 0,
             documents: 0,
-            news: 0,
+            new_changes: 0,
             frames_before: 0,
-            answers_before: 0,
+            replies_before: 0,
             has_paused: false,
             has_burst: false,
             is_backlog: false,
-            questions,
-            questioned: None,
-            silence_max: SILENCE_MIN,
-            reminded: now,
-            remind_pause: REMIND_PAUSE_MIN,
-            asks_instead: false,
-            renews,
+            probes_enabled,
+            document_probe_at: None,
+            probe_interval: PROBE_INTERVAL_MIN,
+            reminded_at: now,
+            reminder_delay: REMINDER_DELAY_MIN,
+            needs_fallback_sync: false,
+            reconnects_if_silent,
             failover_ends: None,
-            probed: None,
+            liveness_probe_at: None,
             pushes: Pushes::Unknown,
             checked: None,
             push_probe_due: None,
@@ -193,84 +193,94 @@ impl LinkMonitor {
     }
 
     /// Sets the time of the failover that preceded this link, if any.
-    pub(crate) fn after(self, failover: Option<Instant>) -> Self {
-        let failover_ends = failover.filter(|_| self.questions).map(|at| at + FAILOVER_WINDOW);
+    pub(crate) fn with_failover(self, failover: Option<Instant>) -> Self {
+        let failover_ends = failover.filter(|_| self.probes_enabled).map(|at| at + FAILOVER_WINDOW);
         Self { failover_ends, ..self }
     }
 
     /// Records the number of new changes that the device sent.
-    pub(crate) fn has_news(&mut self, changes: u64) {
-        self.news += changes;
+    pub(crate) fn record_changes(&mut self, changes: u64) {
+        self.new_changes += changes;
         // A reminder may fetch only some of the outstanding changes, so it backs off only if nothing arrives.
         if changes > 0 {
-            self.remind_pause = REMIND_PAUSE_MIN;
+            self.reminder_delay = REMINDER_DELAY_MIN;
         }
     }
 
     /// Returns the next action that is due, if any.
-    pub(crate) fn look(&mut self, now: Instant, signs: LinkActivity) -> Option<LinkAction> {
-        let answers = signs.answers - std::mem::replace(&mut self.answers_before, signs.answers);
-        self.has_burst |= answers >= BURST;
-        if let Some((questioned, sent)) = self.questioned {
-            if signs.sent() > sent || signs.heard.is_some_and(|heard| heard > questioned) {
-                self.questioned = None;
-                if now - self.began > WATCHFUL_FOR {
-                    self.silence_max = (self.silence_max * 2).min(SILENCE_MAX);
+    pub(crate) fn next_action(
+        &mut self,
+        now: Instant,
+        activity: LinkActivity,
+    ) -> Option<LinkAction> {
+        let replies =
+            activity.replies - std::mem::replace(&mut self.replies_before, activity.replies);
+        self.has_burst |= replies >= BURST;
+        if let Some((document_probe_at, sent)) = self.document_probe_at {
+            if activity.sent() > sent
+                || activity
+                    .last_received
+                    .is_some_and(|last_received| last_received > document_probe_at)
+            {
+                self.document_probe_at = None;
+                if now - self.started > NEW_LINK_PERIOD {
+                    self.probe_interval = (self.probe_interval * 2).min(PROBE_INTERVAL_MAX);
                 }
-            } else if answers > 0 {
+            } else if replies > 0 {
                 // The device handles frames in order, so the probe is queued after the earlier replies.
-                self.questioned = Some((now, sent));
+                self.document_probe_at = Some((now, sent));
                 return None;
-            } else if now - questioned > ANSWER_TIMEOUT {
-                return Some(LinkAction::Unanswered);
+            } else if now - document_probe_at > RESPONSE_TIMEOUT {
+                return Some(LinkAction::Unresponsive);
             } else {
                 return None;
             }
         }
-        let has_listed = signs.listed > self.listed_before;
+        let has_listed = activity.listed > self.listed_before;
         if has_listed {
             // A list is indistinguishable from a batch of changes. By entry count alone, a busy device would
             // appear to have more and more documents, delaying the request for its last changes by up to an hour.
-            self.documents = (signs.listed - self.listed_before).min(signs.named);
+            self.documents =
+                (activity.listed - self.listed_before).min(activity.distinct_documents);
         }
-        let frames = signs.frames - std::mem::replace(&mut self.frames_before, signs.frames);
+        let frames = activity.frames - std::mem::replace(&mut self.frames_before, activity.frames);
         self.has_burst |= self.has_paused && frames >= BURST;
         self.has_paused |= has_listed && frames == 0;
         self.failover_ends.take_if(|end| *end <= now);
         if self.failover_ends.is_some()
-            && self.asked.is_some()
-            && let Some(heard) = signs.heard
+            && self.full_sync_at.is_some()
+            && let Some(last_received) = activity.last_received
         {
-            return self.look_after_failover(now, heard, signs);
+            return self.next_failover_action(now, last_received, activity);
         }
-        if self.asking_is_due(now, signs) || std::mem::take(&mut self.asks_instead) {
-            self.is_backlog = self.asked.replace(now).is_none();
-            (self.listed_before, self.sent_before) = (signs.listed, signs.sent());
-            self.news = 0;
+        if self.is_full_sync_due(now, activity) || std::mem::take(&mut self.needs_fallback_sync) {
+            self.is_backlog = self.full_sync_at.replace(now).is_none();
+            (self.listed_before, self.sent_before) = (activity.listed, activity.sent());
+            self.new_changes = 0;
             (self.has_paused, self.has_burst) = (false, false);
-            return Some(LinkAction::Ask);
+            return Some(LinkAction::FullSync);
         }
-        if self.reminds(now, signs.owes, is_calm(now, signs)) {
+        if self.take_reminder(now, activity.has_outstanding_changes, is_idle(now, activity)) {
             return Some(LinkAction::Remind);
         }
-        if !self.questions {
+        if !self.probes_enabled {
             return None;
         }
-        let asked_for = self.asked.map_or(Duration::ZERO, |asked| now - asked);
-        let is_listing = !has_listed && asked_for < self.list_timeout();
-        let was_heard = signs.heard >= self.asked;
-        if !has_listed && !is_listing && !was_heard && self.documents > 0 {
-            return (!self.awaits_push_probe(now)).then_some(LinkAction::Unanswered);
+        let since_full_sync =
+            self.full_sync_at.map_or(Duration::ZERO, |full_sync_at| now - full_sync_at);
+        let is_listing = !has_listed && since_full_sync < self.list_timeout();
+        let has_responded = activity.last_received >= self.full_sync_at;
+        if !has_listed && !is_listing && !has_responded && self.documents > 0 {
+            return (!self.awaits_push_probe(now)).then_some(LinkAction::Unresponsive);
         }
-        match signs.heard {
+        match activity.last_received {
             // The device is preparing its first list.
-            None if signs.works && now - self.began < LIST_TIMEOUT => None,
-            None => {
-                (self.renews && now - self.began > RENEWED_AFTER).then_some(LinkAction::Unheard)
-            }
-            Some(heard) if now - heard > self.silence_max && !is_listing => {
-                self.questioned = Some((now, signs.sent()));
-                Some(LinkAction::Question)
+            None if activity.is_processing && now - self.started < LIST_TIMEOUT => None,
+            None => (self.reconnects_if_silent && now - self.started > SILENT_LINK_TIMEOUT)
+                .then_some(LinkAction::Silent),
+            Some(last_received) if now - last_received > self.probe_interval && !is_listing => {
+                self.document_probe_at = Some((now, activity.sent()));
+                Some(LinkAction::DocumentProbe)
             }
             Some(_) => None,
         }
@@ -278,86 +288,100 @@ impl LinkMonitor {
 
     /// Returns the next action in the failover window. Further full syncs wait until the window ends, because
     /// a device that is preparing a list is indistinguishable from one that dropped the connection.
-    fn look_after_failover(
+    fn next_failover_action(
         &mut self,
         now: Instant,
-        heard: Instant,
-        signs: LinkActivity,
+        last_received: Instant,
+        activity: LinkActivity,
     ) -> Option<LinkAction> {
-        self.probed.take_if(|probed| heard > *probed);
-        if signs.works {
+        self.liveness_probe_at.take_if(|liveness_probe_at| last_received > *liveness_probe_at);
+        if activity.is_processing {
             // A slow device or network keeps the probe's stream open. A device that dropped the connection
             // closes it.
-            self.probed = self.probed.map(|_| now);
+            self.liveness_probe_at = self.liveness_probe_at.map(|_| now);
             return None;
         }
-        if let Some(probed) = self.probed {
-            return (now - probed > FAILOVER_TIMEOUT).then_some(LinkAction::Unanswered);
+        if let Some(liveness_probe_at) = self.liveness_probe_at {
+            return (now - liveness_probe_at > FAILOVER_TIMEOUT)
+                .then_some(LinkAction::Unresponsive);
         }
-        if now - heard <= FAILOVER_SILENCE {
+        if now - last_received <= FAILOVER_PROBE_INTERVAL {
             return None;
         }
-        if self.reminds(now, signs.owes, true) {
+        if self.take_reminder(now, activity.has_outstanding_changes, true) {
             return Some(LinkAction::Remind);
         }
-        self.probed = Some(now);
-        Some(LinkAction::Probe)
+        self.liveness_probe_at = Some(now);
+        Some(LinkAction::LivenessProbe)
     }
 
     /// Records that no probe was sent, because the device has no document to probe.
-    pub(crate) fn has_no_probe(&mut self) {
-        self.probed = None;
+    pub(crate) fn cancel_probe(&mut self) {
+        self.liveness_probe_at = None;
     }
 
     /// Returns whether a reminder is due, and if so backs off the next one.
-    fn reminds(&mut self, now: Instant, owes: bool, is_calm: bool) -> bool {
-        let is_due = owes && is_calm && now - self.reminded > self.remind_pause;
+    fn take_reminder(
+        &mut self,
+        now: Instant,
+        has_outstanding_changes: bool,
+        is_idle: bool,
+    ) -> bool {
+        let is_due =
+            has_outstanding_changes && is_idle && now - self.reminded_at > self.reminder_delay;
         if is_due {
-            self.reminded = now;
-            self.remind_pause = (self.remind_pause * 2).min(SILENCE_MAX);
-        } else if !owes {
-            self.remind_pause = REMIND_PAUSE_MIN;
+            self.reminded_at = now;
+            self.reminder_delay = (self.reminder_delay * 2).min(PROBE_INTERVAL_MAX);
+        } else if !has_outstanding_changes {
+            self.reminder_delay = REMINDER_DELAY_MIN;
         }
         is_due
     }
 
     /// Falls back to a full sync request when there is no document to probe. Full syncs cost more, so their
     /// interval grows.
-    pub(crate) fn has_no_question(&mut self) {
-        self.questioned = None;
-        self.asks_instead = true;
-        self.silence_max = (self.silence_max * 4).min(ASK_PAUSE_MAX);
+    pub(crate) fn fall_back_to_full_sync(&mut self) {
+        self.document_probe_at = None;
+        self.needs_fallback_sync = true;
+        self.probe_interval = (self.probe_interval * 4).min(FULL_SYNC_INTERVAL_MAX);
     }
 
     /// Returns the timeout for the device to start listing its documents.
     fn list_timeout(&self) -> Duration {
         match u32::try_from(self.documents).unwrap_or(u32::MAX) {
             0 => LIST_TIMEOUT,
-            documents => ANSWER_TIMEOUT + LIST_TIMEOUT_PER_DOCUMENT.saturating_mul(documents),
+            documents => RESPONSE_TIMEOUT + LIST_TIMEOUT_PER_DOCUMENT.saturating_mul(documents),
         }
     }
 
-    fn asking_is_due(&self, now: Instant, signs: LinkActivity) -> bool {
-        let Some(asked) = self.asked else { return true };
-        let since = now - asked;
+    fn is_full_sync_due(&self, now: Instant, activity: LinkActivity) -> bool {
+        let Some(full_sync_at) = self.full_sync_at else { return true };
+        let since = now - full_sync_at;
         let documents = u32::try_from(self.documents).unwrap_or(u32::MAX);
-        let pause =
-            ASK_PAUSE_PER_DOCUMENT.saturating_mul(documents).clamp(ASK_PAUSE_MIN, ASK_PAUSE_MAX);
-        let is_calm = is_calm(now, signs);
-        let missed = (self.news > 0 || self.has_burst)
-            && since > pause
-            && (is_calm || since > pause * PAUSES_WITHOUT_CALM);
-        let burst_pause = match self.is_backlog {
+        let interval = FULL_SYNC_INTERVAL_PER_DOCUMENT
+            .saturating_mul(documents)
+            .clamp(FULL_SYNC_INTERVAL_MIN, FULL_SYNC_INTERVAL_MAX);
+        let is_idle = is_idle(now, activity);
+        let missed = (self.new_changes > 0 || self.has_burst)
+            && since > interval
+            && (is_idle || since > interval * BUSY_INTERVALS_MAX);
+        let burst_interval = match self.is_backlog {
             true => Duration::ZERO,
-            false => (pause / BURST_PAUSE_DIVISOR).max(ASK_PAUSE_MIN),
+            false => (interval / BURST_INTERVAL_DIVISOR).max(FULL_SYNC_INTERVAL_MIN),
         };
-        let is_after_burst = self.has_burst && is_calm && !signs.owes && since > burst_pause;
-        missed || is_after_burst || since > ASK_PAUSE_MAX || signs.left_out && since > ASK_PAUSE_MIN
+        let is_after_burst = self.has_burst
+            && is_idle
+            && !activity.has_outstanding_changes
+            && since > burst_interval;
+        missed
+            || is_after_burst
+            || since > FULL_SYNC_INTERVAL_MAX
+            || activity.has_dropped_replies && since > FULL_SYNC_INTERVAL_MIN
     }
 }
 
-fn is_calm(now: Instant, signs: LinkActivity) -> bool {
-    signs.heard.is_none_or(|heard| now - heard > CALM)
+fn is_idle(now: Instant, activity: LinkActivity) -> bool {
+    activity.last_received.is_none_or(|last_received| now - last_received > IDLE_TIME)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use tokio::time::Instant;
 
-use super::{ANSWER_TIMEOUT, LinkActivity, LinkMonitor};
+use super::{LinkActivity, LinkMonitor, RESPONSE_TIMEOUT};
 
 /// What is known about whether a device pushes.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -26,7 +26,7 @@ pub(super) enum Pushes {
 /// A step in checking whether a device pushes.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum PushCheck {
-    /// Probe any of the device's documents, and call [`LinkMonitor::has_probed_pushes`] if there is one.
+    /// Probe any of the device's documents, and call [`LinkMonitor::record_push_probe`] if there is one.
     Probe,
     /// The device has documents but doesn't send them.
     Stopped,
@@ -35,30 +35,34 @@ pub(crate) enum PushCheck {
 }
 
 impl LinkMonitor {
-    /// Returns the next step, if any. Call it before [`LinkMonitor::look`], which may request another list.
-    pub(crate) fn check_pushes(&mut self, now: Instant, signs: LinkActivity) -> Option<PushCheck> {
-        if signs.listed > self.listed_before {
+    /// Returns the next step, if any. Call it before [`LinkMonitor::next_action`], which may request another list.
+    pub(crate) fn check_pushes(
+        &mut self,
+        now: Instant,
+        activity: LinkActivity,
+    ) -> Option<PushCheck> {
+        if activity.listed > self.listed_before {
             let before = std::mem::replace(&mut self.pushes, Pushes::Working);
             return (before != Pushes::Working).then_some(PushCheck::Working);
         }
         match self.pushes {
-            Pushes::Probed { sent, .. } if signs.sent() > sent => {
+            Pushes::Probed { sent, .. } if activity.sent() > sent => {
                 self.pushes = Pushes::Stopped;
                 // Requests the list once more, in case it was only lost.
-                self.news += 1;
+                self.new_changes += 1;
                 Some(PushCheck::Stopped)
             }
-            Pushes::Probed { at, .. } if now - at > ANSWER_TIMEOUT => {
+            Pushes::Probed { at, .. } if now - at > RESPONSE_TIMEOUT => {
                 self.pushes = Pushes::Unknown;
                 None
             }
             Pushes::Unknown | Pushes::Working
-                if self.checked != self.asked && self.list_is_missing(now, signs) =>
+                if self.checked != self.full_sync_at && self.list_is_missing(now, activity) =>
             {
-                self.checked = self.asked;
-                if self.sent_before == 0 && signs.sent() > 0 {
+                self.checked = self.full_sync_at;
+                if self.sent_before == 0 && activity.sent() > 0 {
                     // The device may have had no documents until after the request, so it is repeated.
-                    self.news += 1;
+                    self.new_changes += 1;
                     return None;
                 }
                 self.push_probe_due = Some(now);
@@ -69,19 +73,20 @@ impl LinkMonitor {
     }
 
     /// Records that the probe for [`PushCheck::Probe`] was sent.
-    pub(crate) fn has_probed_pushes(&mut self, now: Instant, signs: LinkActivity) {
-        self.pushes = Pushes::Probed { at: now, sent: signs.sent() };
+    pub(crate) fn record_push_probe(&mut self, now: Instant, activity: LinkActivity) {
+        self.pushes = Pushes::Probed { at: now, sent: activity.sent() };
     }
 
     /// Whether the response to a [`PushCheck::Probe`] may still arrive. The link must stay open until then,
     /// because a closed link would hide the open circuit breaker.
     pub(super) fn awaits_push_probe(&self, now: Instant) -> bool {
-        self.push_probe_due.is_some_and(|due| now - due <= ANSWER_TIMEOUT)
+        self.push_probe_due.is_some_and(|due| now - due <= RESPONSE_TIMEOUT)
     }
 
     /// Whether the device has finished processing the last request without sending a list.
-    fn list_is_missing(&self, now: Instant, signs: LinkActivity) -> bool {
-        let timeout = if self.documents == 0 { ANSWER_TIMEOUT } else { self.list_timeout() };
-        !signs.works && self.asked.is_some_and(|asked| now - asked > timeout)
+    fn list_is_missing(&self, now: Instant, activity: LinkActivity) -> bool {
+        let timeout = if self.documents == 0 { RESPONSE_TIMEOUT } else { self.list_timeout() };
+        !activity.is_processing
+            && self.full_sync_at.is_some_and(|full_sync_at| now - full_sync_at > timeout)
     }
 }
