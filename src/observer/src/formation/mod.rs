@@ -11,7 +11,7 @@ mod context;
 mod frames;
 mod links;
 mod membership;
-mod observing;
+mod observation_task;
 mod opening;
 
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::journal::Journal;
 use crate::journal::proposer::{Proposer, RestartRequired, blocking};
 use crate::link::access::Access;
-use crate::link::admission::EnrollmentHandler;
 use crate::link::connection::{ARRIVALS_MAX, LinkServer};
-use crate::link::credentials::OwnCertificate;
 use crate::link::dialing::{self, DialContext};
+use crate::link::enrollment::EnrollmentHandler;
+use crate::link::own_certificate::OwnCertificate;
 use crate::link::peers::{self, Peers};
 pub(crate) use context::FormationContext;
 #[cfg(test)]
@@ -39,7 +39,7 @@ pub(crate) use frames::observe;
 pub(crate) use links::CATCHING_UP_MIN;
 pub(crate) use links::Links;
 use membership::Membership;
-use observing::ObservationTask;
+use observation_task::ObservationTask;
 use opening::open_with_retries;
 
 /// How often the connected devices are written to the state.

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::access::Access;
 use super::connection::{CloseReason, LinkServer, reject_link};
-use super::credentials::OwnCertificate;
+use super::own_certificate::OwnCertificate;
 use super::peer_errors::FormationPeerErrors;
 
 /// Initial backoff before redialing a device. Doubles with each attempt.

@@ -9,11 +9,11 @@
 //! that time is committed, including changes from other links. No reply, including its filter, therefore
 //! acknowledges anything that a quorum doesn't have. (Guarantee 3)
 
+mod deferred_snapshots;
 mod exchange;
 mod exchanges;
 mod held;
 mod holdings;
-mod latest;
 mod nesting;
 mod pending_replies;
 mod recheck;
@@ -41,12 +41,12 @@ use crate::journal::Journal;
 use crate::journal::pipeline::{Item, pieces};
 use crate::metrics::Metrics;
 use crate::reply::{LinkId, SyncReply};
+use deferred_snapshots::DeferredSnapshots;
 #[cfg(test)]
 pub(crate) use exchange::UNKNOWN_CHANGE;
 use exchange::{Exchange, OrphanBudget};
 use held::HeldDocuments;
 use holdings::Holdings;
-use latest::DeferredSnapshots;
 use pending_replies::PendingReplies;
 use recheck::Rechecks;
 use rejections::classify;
@@ -85,7 +85,7 @@ pub(crate) struct Observation<J> {
     items_bytes: usize,
     replies: Vec<SyncReply>,
     closing: Vec<LinkId>,
-    latest: DeferredSnapshots,
+    deferred: DeferredSnapshots,
     holdings: Holdings,
     /// The number of new changes from each link.
     change_counts: HashMap<LinkId, u64>,
@@ -127,7 +127,7 @@ impl<J: Journal> Observation<J> {
             items_bytes: 0,
             replies: Vec::new(),
             closing: Vec::new(),
-            latest: DeferredSnapshots::default(),
+            deferred: DeferredSnapshots::default(),
             holdings: Holdings::default(),
             change_counts: HashMap::new(),
         }
@@ -153,7 +153,7 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn disconnect(&mut self, link: LinkId) {
         self.links.remove(&link);
         self.waiting.forget_link(link);
-        self.latest.forget_link(link);
+        self.deferred.forget_link(link);
     }
 
     /// Returns and resets the number of new changes from each link.
@@ -205,7 +205,7 @@ impl<J: Journal> Observation<J> {
                     self.metrics.snapshots_known.inc();
                     return Ok(());
                 }
-                match self.latest.offer(link, &document, payload, now) {
+                match self.deferred.offer(link, &document, payload, now) {
                     Some(payload) => DocumentMessage::Snapshot { key, payload, is_listed },
                     None => return Ok(()),
                 }

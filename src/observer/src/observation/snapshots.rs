@@ -6,7 +6,7 @@ use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
 use super::Observation;
-use super::latest::LARGE_BYTES;
+use super::deferred_snapshots::LARGE_BYTES;
 use super::versions::{Origin, VersionError};
 use crate::document::replica::Replica;
 use crate::document::{chunks, event};
@@ -16,7 +16,7 @@ use crate::journal::Journal;
 impl<J: Journal> Observation<J> {
     /// Returns when the next deferred snapshot may be read; `None` if there is none.
     pub(crate) fn deferred_until(&self) -> Option<Instant> {
-        self.latest.due()
+        self.deferred.due()
     }
 
     /// Processes the next deferred snapshot, if one is due.
@@ -24,8 +24,8 @@ impl<J: Journal> Observation<J> {
     /// # Errors
     /// As [`Observation::take`].
     pub(crate) fn process_deferred(&mut self, now: Instant) -> Result<(), ReadError> {
-        if self.latest.due().is_some_and(|due| due <= now)
-            && let Some((link, document, payload)) = self.latest.take()
+        if self.deferred.due().is_some_and(|due| due <= now)
+            && let Some((link, document, payload)) = self.deferred.take()
         {
             let key = document.as_str().to_owned();
             let message = DocumentMessage::Snapshot { key, payload, is_listed: false };
@@ -78,7 +78,7 @@ impl<J: Journal> Observation<J> {
             self.process_version(origin, replica, version)?;
         }
         if payload.len() >= LARGE_BYTES {
-            self.latest.record_decode_time(started.elapsed(), Instant::now());
+            self.deferred.record_decode_time(started.elapsed(), Instant::now());
         }
         Ok(())
     }

@@ -15,8 +15,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::bench::key;
 use super::fake_journal::{FakeJournal, SECRET};
+use super::harness::key;
 use super::observer::{APP, WAIT_TIMEOUT, app, node_state, org};
 use crate::formation::{CATCHING_UP_MIN, Links};
 use crate::link::connection::{Arrival, LinkServer};

@@ -14,8 +14,8 @@ use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use prometheus::Registry;
 use serde::Deserialize;
 
-use super::bench::device;
 use super::fake_journal::FakeJournal;
+use super::harness::device;
 use crate::document::replica::materialize;
 use crate::document_message::{DocumentMessage, split_frame};
 use crate::journal::Journal;

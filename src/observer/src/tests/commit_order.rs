@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::bench::{Bench, LINK, WAIT_TIMEOUT, app, device, key, written};
 use super::fake_journal::Mode;
+use super::harness::{Harness, LINK, WAIT_TIMEOUT, app, device, key, written};
 use crate::document::replica::materialize;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
@@ -20,191 +20,195 @@ use crate::journal::pipeline::Notice;
 
 #[tokio::test]
 async fn no_reply_is_sent_while_the_commit_is_pending() {
-    let mut bench = Bench::new();
-    bench.journal.set_mode(Mode::Blocks);
-    bench.push("docs:a", &written(3));
-    bench.submit().await;
+    let mut harness = Harness::new();
+    harness.journal.set_mode(Mode::Blocks);
+    harness.push("docs:a", &written(3));
+    harness.submit().await;
     tokio::task::yield_now().await;
-    assert!(bench.replied_documents().is_empty() && bench.observation.has_pending_replies());
-    assert!(bench.notices_in.try_recv().is_err(), "nothing is settled");
-    bench.journal.set_mode(Mode::Commits);
-    bench.settled().await;
-    assert_eq!(bench.replied_documents(), ["docs:a"]);
+    assert!(harness.replied_documents().is_empty() && harness.observation.has_pending_replies());
+    assert!(harness.notices_in.try_recv().is_err(), "nothing is settled");
+    harness.journal.set_mode(Mode::Commits);
+    harness.settled().await;
+    assert_eq!(harness.replied_documents(), ["docs:a"]);
 }
 
 #[tokio::test]
 async fn reply_waits_for_changes_from_other_links_to_commit() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let mut document = written(2);
-    bench.observation.connect(2, device(2));
-    bench.push("docs:a", &document);
-    bench.journal.set_mode(Mode::Blocks);
-    bench.submit().await;
+    harness.observation.connect(2, device(2));
+    harness.push("docs:a", &document);
+    harness.journal.set_mode(Mode::Blocks);
+    harness.submit().await;
     // The other link announces the same heads, which aren't committed yet.
     document.set_actor(ActorId::random());
     let announcement = document.generate_sync_message(&mut State::new()).unwrap();
     let payload = announcement.encode().into();
     let message = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: false };
-    bench.observation.take(2, message, Instant::now()).unwrap();
-    assert!(bench.replied_documents().is_empty());
-    bench.journal.set_mode(Mode::Commits);
-    bench.settled().await;
-    assert_eq!(bench.observation.take_replies().len(), 2);
+    harness.observation.take(2, message, Instant::now()).unwrap();
+    assert!(harness.replied_documents().is_empty());
+    harness.journal.set_mode(Mode::Commits);
+    harness.settled().await;
+    assert_eq!(harness.observation.take_replies().len(), 2);
 }
 
 #[tokio::test]
 async fn unknown_outcome_stops_the_pipeline_without_a_reply() {
-    let mut bench = Bench::new();
-    bench.journal.set_mode(Mode::Unknown);
-    bench.push("docs:a", &written(1));
-    bench.submit().await;
-    let ended = timeout(WAIT_TIMEOUT, &mut bench.pipeline).await.unwrap().unwrap();
+    let mut harness = Harness::new();
+    harness.journal.set_mode(Mode::Unknown);
+    harness.push("docs:a", &written(1));
+    harness.submit().await;
+    let ended = timeout(WAIT_TIMEOUT, &mut harness.pipeline).await.unwrap().unwrap();
     assert!(ended.is_err());
-    assert!(bench.notices_in.try_recv().is_err() && bench.replied_documents().is_empty());
+    assert!(harness.notices_in.try_recv().is_err() && harness.replied_documents().is_empty());
 }
 
 #[tokio::test]
 async fn full_journal_delays_replies_and_loses_nothing() {
-    let mut bench = Bench::new();
-    bench.journal.set_mode(Mode::Full);
-    bench.push("docs:a", &written(4));
-    bench.submit().await;
+    let mut harness = Harness::new();
+    harness.journal.set_mode(Mode::Full);
+    harness.push("docs:a", &written(4));
+    harness.submit().await;
     let waited = timeout(WAIT_TIMEOUT, async {
-        while bench.proposer.metrics.journal_waits.get() < 2 {
+        while harness.proposer.metrics.journal_waits.get() < 2 {
             tokio::task::yield_now().await;
         }
     });
     waited.await.expect("the pipeline retries");
-    assert!(bench.replied_documents().is_empty());
-    bench.journal.set_mode(Mode::Commits);
-    bench.settled().await;
-    assert_eq!(bench.replied_documents(), ["docs:a"]);
-    assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 4);
+    assert!(harness.replied_documents().is_empty());
+    harness.journal.set_mode(Mode::Commits);
+    harness.settled().await;
+    assert_eq!(harness.replied_documents(), ["docs:a"]);
+    assert_eq!(harness.journal.hashes(&app(), &key("docs:a")).len(), 4);
 }
 
 #[tokio::test]
 async fn document_over_its_quota_is_put_on_hold_and_others_continue() {
-    let mut bench = Bench::new();
-    bench.journal.set_mode(Mode::OverQuota(key("docs:b")));
+    let mut harness = Harness::new();
+    harness.journal.set_mode(Mode::OverQuota(key("docs:b")));
     for name in ["docs:a", "docs:b", "docs:c"] {
-        bench.push(name, &written(2));
+        harness.push(name, &written(2));
     }
-    bench.submit().await;
+    harness.submit().await;
     let mut failures = 0;
     let mut replies = Vec::new();
     while replies.len() < 2 {
-        let seen = bench.settled().await;
+        let seen = harness.settled().await;
         failures += seen.iter().filter(|notice| matches!(notice, Notice::Failed(..))).count();
-        replies.extend(bench.replied_documents());
+        replies.extend(harness.replied_documents());
     }
     assert_eq!(replies, ["docs:a", "docs:c"]);
     assert_eq!(failures, 1);
-    assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
-    bench.push("docs:b", &written(1));
-    assert!(!bench.observation.has_items(), "the document is on hold");
+    assert_eq!(harness.proposer.metrics.documents_unanswered.get(), 1);
+    harness.push("docs:b", &written(1));
+    assert!(!harness.observation.has_items(), "the document is on hold");
 }
 
 #[tokio::test]
 async fn change_over_one_mebibyte_is_staged_in_parts() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let mut document = Automerge::new();
     document
         .transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "big", "x".repeat(3 << 20)))
         .unwrap();
-    bench.push("docs:big", &document);
-    bench.submit().await;
-    bench.settled().await;
-    assert_eq!(bench.replied_documents(), ["docs:big"]);
-    assert!(bench.journal.stored.lock().unwrap().parts.len() > 3);
-    assert_eq!(bench.journal.hashes(&app(), &key("docs:big")).len(), 1);
+    harness.push("docs:big", &document);
+    harness.submit().await;
+    harness.settled().await;
+    assert_eq!(harness.replied_documents(), ["docs:big"]);
+    assert!(harness.journal.stored.lock().unwrap().parts.len() > 3);
+    assert_eq!(harness.journal.hashes(&app(), &key("docs:big")).len(), 1);
 }
 
 #[tokio::test]
 async fn change_over_the_limit_puts_its_document_on_hold() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let mut document = Automerge::new();
     document
         .transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "big", "x".repeat(17 << 20)))
         .unwrap();
-    bench.push("docs:big", &document);
-    bench.push("docs:a", &written(1));
-    bench.submit().await;
-    bench.settled().await;
-    assert_eq!(bench.replied_documents(), ["docs:a"]);
-    assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
+    harness.push("docs:big", &document);
+    harness.push("docs:a", &written(1));
+    harness.submit().await;
+    harness.settled().await;
+    assert_eq!(harness.replied_documents(), ["docs:a"]);
+    assert_eq!(harness.proposer.metrics.documents_unanswered.get(), 1);
 }
 
 #[tokio::test]
 async fn a_replica_that_diverged_is_rebuilt_and_its_links_close() {
-    let mut bench = Bench::new();
-    bench.push("docs:a", &written(2));
-    bench.observation.diverged(&key("docs:a"));
-    assert_eq!(bench.observation.take_closing(), [LINK]);
-    assert!(bench.replied_documents().is_empty() && !bench.observation.has_pending_replies());
+    let mut harness = Harness::new();
+    harness.push("docs:a", &written(2));
+    harness.observation.diverged(&key("docs:a"));
+    assert_eq!(harness.observation.take_closing(), [LINK]);
+    assert!(harness.replied_documents().is_empty() && !harness.observation.has_pending_replies());
 }
 
 #[tokio::test]
 async fn malformed_frames_are_counted_and_eventually_close_the_link() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for _ in 0..100 {
         let message = DocumentMessage::Sync {
             key: "docs:a".into(),
             payload: vec![1, 2, 3].into(),
             is_listed: false,
         };
-        bench.observation.take(LINK, message, Instant::now()).unwrap();
+        harness.observation.take(LINK, message, Instant::now()).unwrap();
     }
-    assert!(bench.observation.take_closing().is_empty());
+    assert!(harness.observation.take_closing().is_empty());
     let message = DocumentMessage::Snapshot {
         key: "docs:a".into(),
         payload: vec![4].into(),
         is_listed: false,
     };
-    bench.observation.take(LINK, message, Instant::now()).unwrap();
-    assert_eq!(bench.observation.take_closing(), [LINK]);
-    assert_eq!(bench.proposer.metrics.frames_malformed.get(), 101);
+    harness.observation.take(LINK, message, Instant::now()).unwrap();
+    assert_eq!(harness.observation.take_closing(), [LINK]);
+    assert_eq!(harness.proposer.metrics.frames_malformed.get(), 101);
 }
 
 #[tokio::test]
 async fn deleted_history_ignores_late_changes_and_its_tombstone_is_journaled_once() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let tombstone = || DocumentMessage::Tombstone {
         key: "docs:a".into(),
         deleted_by: "node-a".into(),
         payload: b"tombstone".as_slice().into(),
     };
     let mut document = written(2);
-    bench.push("docs:a", &document);
-    bench.observation.take(LINK, tombstone(), Instant::now()).unwrap();
-    bench.observation.take(LINK, tombstone(), Instant::now()).unwrap();
+    harness.push("docs:a", &document);
+    harness.observation.take(LINK, tombstone(), Instant::now()).unwrap();
+    harness.observation.take(LINK, tombstone(), Instant::now()).unwrap();
     document.empty_commit(automerge::transaction::CommitOptions::default());
-    bench.push("docs:a", &document);
-    bench.submit().await;
-    bench.settled().await;
-    let stored = bench.journal.stored.lock().unwrap();
+    harness.push("docs:a", &document);
+    harness.submit().await;
+    harness.settled().await;
+    let stored = harness.journal.stored.lock().unwrap();
     assert_eq!(stored.events.len(), 3, "two changes and one tombstone");
     drop(stored);
-    bench.observation.take(LINK, tombstone(), Instant::now()).unwrap();
-    assert!(!bench.observation.has_items());
+    harness.observation.take(LINK, tombstone(), Instant::now()).unwrap();
+    assert!(!harness.observation.has_items());
 }
 
 #[tokio::test]
 async fn a_long_history_is_compacted_to_the_same_document() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let document = written(600);
-    bench.push("docs:a", &document);
-    bench.submit().await;
-    while !bench.observation.take_replies().iter().any(|reply| reply.document == key("docs:a")) {
-        bench.settled().await;
+    harness.push("docs:a", &document);
+    harness.submit().await;
+    while !harness.observation.take_replies().iter().any(|reply| reply.document == key("docs:a")) {
+        harness.settled().await;
     }
     let (due, queue) = mpsc::channel(4);
     due.send((app(), key("docs:a"))).await.unwrap();
     due.send((app(), key("docs:a"))).await.unwrap();
     drop(due);
-    compaction::run(bench.proposer.clone(), queue, CancellationToken::new()).await;
-    assert_eq!(bench.journal.stored.lock().unwrap().compactions, 1, "the second time it isn't due");
+    compaction::run(harness.proposer.clone(), queue, CancellationToken::new()).await;
+    assert_eq!(
+        harness.journal.stored.lock().unwrap().compactions,
+        1,
+        "the second time it isn't due"
+    );
     let org = OrgId::from_trusted("acme");
-    let stored = bench.journal.stored_document(&org, &app(), &key("docs:a")).unwrap().unwrap();
+    let stored = harness.journal.stored_document(&org, &app(), &key("docs:a")).unwrap().unwrap();
     assert!(stored.changes.is_empty());
     assert_eq!(materialize(&stored).unwrap().get_heads(), document.get_heads());
 }

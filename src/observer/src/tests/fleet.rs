@@ -16,8 +16,8 @@ use peat_gateway_state::record::EventKind;
 use prometheus::Registry;
 use serde_json::Value;
 
-use super::bench::{app, device, key};
 use super::fake_journal::FakeJournal;
+use super::harness::{app, device, key};
 use crate::document::replica::materialize;
 use crate::document::stored::StoredDocument;
 use crate::document_message::DocumentMessage;

@@ -9,7 +9,7 @@ use automerge::{ActorId, AutoCommit, Automerge, ObjType, ROOT};
 use peat_gateway_mesh::frame::{Frame, FrameKind};
 use tokio::sync::Semaphore;
 
-use super::bench::{Bench, LINK, app, device, everything, key, written};
+use super::harness::{Harness, LINK, app, device, everything, key, written};
 use crate::document_message::DocumentMessage;
 use crate::formation::observe;
 use crate::link::connection::Arrival;
@@ -28,48 +28,52 @@ fn oversized() -> (Automerge, Automerge) {
 
 #[tokio::test]
 async fn change_with_oversized_patches_is_rejected_and_other_devices_keep_syncing() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let (before, after) = oversized();
-    bench.push("docs:a", &after);
-    bench.submit().await;
-    bench.settled().await;
-    assert!(bench.replied_documents().is_empty());
-    assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 1, "the first change is small");
-    assert_eq!(bench.proposer.metrics.documents_unanswered.get(), 1);
-    bench.push("docs:a", &after);
-    assert!(!bench.observation.has_items(), "the document is on hold for this link");
+    harness.push("docs:a", &after);
+    harness.submit().await;
+    harness.settled().await;
+    assert!(harness.replied_documents().is_empty());
+    assert_eq!(
+        harness.journal.hashes(&app(), &key("docs:a")).len(),
+        1,
+        "the first change is small"
+    );
+    assert_eq!(harness.proposer.metrics.documents_unanswered.get(), 1);
+    harness.push("docs:a", &after);
+    assert!(!harness.observation.has_items(), "the document is on hold for this link");
 
     // Another device lacks the oversized change, and adds a small change.
-    bench.observation.connect(2, device(2));
+    harness.observation.connect(2, device(2));
     let mut other = before.with_actor(ActorId::random());
     other.transact::<_, _, automerge::AutomergeError>(|tx| tx.put(ROOT, "n", 1)).unwrap();
-    bench.send_message(2, "docs:a", everything(&other));
-    bench.submit().await;
-    bench.settled().await;
-    assert_eq!(bench.replied_documents(), ["docs:a"]);
-    assert_eq!(bench.journal.hashes(&app(), &key("docs:a")).len(), 2);
+    harness.send_message(2, "docs:a", everything(&other));
+    harness.submit().await;
+    harness.settled().await;
+    assert_eq!(harness.replied_documents(), ["docs:a"]);
+    assert_eq!(harness.journal.hashes(&app(), &key("docs:a")).len(), 2);
 }
 
 #[tokio::test]
 async fn document_on_hold_can_be_deleted() {
-    let mut bench = Bench::new();
-    bench.push("docs:a", &oversized().1);
+    let mut harness = Harness::new();
+    harness.push("docs:a", &oversized().1);
     let tombstone = DocumentMessage::Tombstone {
         key: "docs:a".into(),
         deleted_by: "node-a".into(),
         payload: b"tombstone".as_slice().into(),
     };
-    bench.observation.take(LINK, tombstone, Instant::now()).unwrap();
-    bench.submit().await;
-    bench.settled().await;
-    bench.settled().await;
-    let stored = bench.journal.stored.lock().unwrap();
+    harness.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    harness.submit().await;
+    harness.settled().await;
+    harness.settled().await;
+    let stored = harness.journal.stored.lock().unwrap();
     assert_eq!(stored.events.len(), 2, "a change and a tombstone");
 }
 
 #[tokio::test]
 async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let permits = Arc::new(Semaphore::new(100));
     let mut frames = VecDeque::new();
     for at in 0..20 {
@@ -84,13 +88,13 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
         let permit = Arc::clone(&permits).try_acquire_owned().unwrap();
         frames.push_back(Arrival::Frame { link: LINK, frame, is_listed: false, permit });
     }
-    let metrics = bench.proposer.metrics.clone();
+    let metrics = harness.proposer.metrics.clone();
     let mut seen = Vec::new();
     let mut rounds = 0;
     while !frames.is_empty() {
-        observe(&mut bench.observation, &mut frames, &metrics).unwrap();
+        observe(&mut harness.observation, &mut frames, &metrics).unwrap();
         assert_eq!(permits.available_permits(), 100 - frames.len());
-        while let Some(item) = bench.observation.next_item() {
+        while let Some(item) = harness.observation.next_item() {
             seen.push(item.document.to_string());
         }
         rounds += 1;

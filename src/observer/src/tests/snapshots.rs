@@ -8,7 +8,7 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::EventBody;
 use peat_gateway_state::record::EventKind;
 
-use super::bench::{Bench, LINK, app, key, written};
+use super::harness::{Harness, LINK, app, key, written};
 use crate::document_message::DocumentMessage;
 
 const KEY: &str = "platforms:unit-1";
@@ -19,20 +19,20 @@ fn change(document: &mut Automerge, value: i64) {
     document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "n", value)).unwrap();
 }
 
-fn send_snapshot(bench: &mut Bench, payload: Vec<u8>) {
+fn send_snapshot(harness: &mut Harness, payload: Vec<u8>) {
     let message =
         DocumentMessage::Snapshot { key: KEY.into(), payload: payload.into(), is_listed: false };
-    bench.observation.take(LINK, message, Instant::now()).unwrap();
+    harness.observation.take(LINK, message, Instant::now()).unwrap();
 }
 
-async fn journal(bench: &mut Bench) {
-    bench.submit().await;
-    bench.settled().await;
+async fn journal(harness: &mut Harness) {
+    harness.submit().await;
+    harness.settled().await;
 }
 
 /// Returns the last event's stored bytes, and what consumers see of it.
-fn last_event(bench: &Bench) -> (EventBody, String) {
-    let stored = bench.journal.stored.lock().unwrap();
+fn last_event(harness: &Harness) -> (EventBody, String) {
+    let stored = harness.journal.stored.lock().unwrap();
     let (_, _, event) = stored.events.last().expect("an event");
     assert_eq!(event.kind(), EventKind::Snapshot);
     (event.body.clone(), String::from_utf8(event.patches.clone()).unwrap())
@@ -40,96 +40,97 @@ fn last_event(bench: &Bench) -> (EventBody, String) {
 
 #[tokio::test]
 async fn growing_history_is_journaled_incrementally() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let mut document = written(200);
-    send_snapshot(&mut bench, document.save());
-    journal(&mut bench).await;
-    assert!(matches!(last_event(&bench).0, EventBody::Snapshot { .. }));
+    send_snapshot(&mut harness, document.save());
+    journal(&mut harness).await;
+    assert!(matches!(last_event(&harness).0, EventBody::Snapshot { .. }));
     for value in 1000..1010 {
         change(&mut document, value);
-        send_snapshot(&mut bench, document.save());
-        journal(&mut bench).await;
-        let (body, content) = last_event(&bench);
+        send_snapshot(&mut harness, document.save());
+        journal(&mut harness).await;
+        let (body, content) = last_event(&harness);
         let EventBody::Extension { hashes, changes, .. } = body else { panic!("{body:?}") };
         assert_eq!((hashes.len(), content), (1, format!("{{\"n\":{value}}}")));
         assert!(changes.len() < 200, "{} bytes for one change", changes.len());
     }
-    assert_eq!(bench.journal.hashes(&app(), &key(KEY)).len(), 210);
+    assert_eq!(harness.journal.hashes(&app(), &key(KEY)).len(), 210);
 }
 
 #[tokio::test]
 async fn snapshot_with_known_heads_is_not_loaded_even_by_a_new_leader() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let mut document = written(3);
     let old = document.save();
     change(&mut document, 9);
-    send_snapshot(&mut bench, document.save());
-    journal(&mut bench).await;
+    send_snapshot(&mut harness, document.save());
+    journal(&mut harness).await;
     for payload in [document.save(), old.clone()] {
         // The heads identify the document, so the corrupt bytes after them are never read.
         let mut corrupt = payload.clone();
         let end = corrupt.len() - 20;
         corrupt[end..].fill(0);
-        send_snapshot(&mut bench, corrupt);
+        send_snapshot(&mut harness, corrupt);
     }
-    let metrics = &bench.proposer.metrics;
+    let metrics = &harness.proposer.metrics;
     assert_eq!((metrics.snapshots_known.get(), metrics.frames_malformed.get()), (2, 0));
-    assert!(!bench.observation.has_items());
+    assert!(!harness.observation.has_items());
 
-    let mut next = Bench::over(bench.journal.clone());
+    let mut next = Harness::over(harness.journal.clone());
     send_snapshot(&mut next, old);
     assert_eq!(next.proposer.metrics.snapshots_known.get(), 1);
 }
 
 #[tokio::test]
 async fn deleted_document_that_a_device_still_has_is_restored() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let document = written(3);
-    send_snapshot(&mut bench, document.save());
-    journal(&mut bench).await;
+    send_snapshot(&mut harness, document.save());
+    journal(&mut harness).await;
     let tombstone = DocumentMessage::Tombstone {
         key: KEY.into(),
         deleted_by: "node-b".into(),
         payload: b"tombstone".as_slice().into(),
     };
-    bench.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
-    journal(&mut bench).await;
-    let deleted_at = |bench: &Bench, time: u64| {
-        let mut stored = bench.journal.stored.lock().unwrap();
+    harness.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
+    journal(&mut harness).await;
+    let deleted_at = |harness: &Harness, time: u64| {
+        let mut stored = harness.journal.stored.lock().unwrap();
         stored.modified_at.insert((app(), key(KEY)), time);
     };
 
     // The device may not have received the tombstone yet.
-    deleted_at(&bench, unix_ms());
-    send_snapshot(&mut bench, document.save());
-    assert!(!bench.observation.has_items());
+    deleted_at(&harness, unix_ms());
+    send_snapshot(&mut harness, document.save());
+    assert!(!harness.observation.has_items());
     // The device has had time to receive the tombstone.
-    deleted_at(&bench, unix_ms() - 60_000);
-    send_snapshot(&mut bench, document.save());
-    journal(&mut bench).await;
-    assert_eq!(last_event(&bench).1, "{\"n\":2}");
-    let is_deleted =
-        |bench: &Bench| bench.journal.stored.lock().unwrap().documents[&(app(), key(KEY))].deleted;
-    assert!(!is_deleted(&bench));
+    deleted_at(&harness, unix_ms() - 60_000);
+    send_snapshot(&mut harness, document.save());
+    journal(&mut harness).await;
+    assert_eq!(last_event(&harness).1, "{\"n\":2}");
+    let is_deleted = |harness: &Harness| {
+        harness.journal.stored.lock().unwrap().documents[&(app(), key(KEY))].deleted
+    };
+    assert!(!is_deleted(&harness));
     // Devices resend their documents and tombstones indefinitely.
-    let events = bench.journal.stored.lock().unwrap().events.len();
-    send_snapshot(&mut bench, document.save());
-    bench.observation.take(LINK, tombstone, Instant::now()).unwrap();
-    assert!(!bench.observation.has_items() && !is_deleted(&bench));
-    assert_eq!(bench.journal.stored.lock().unwrap().events.len(), events);
+    let events = harness.journal.stored.lock().unwrap().events.len();
+    send_snapshot(&mut harness, document.save());
+    harness.observation.take(LINK, tombstone, Instant::now()).unwrap();
+    assert!(!harness.observation.has_items() && !is_deleted(&harness));
+    assert_eq!(harness.journal.stored.lock().unwrap().events.len(), events);
 }
 
 #[tokio::test]
 async fn json_stored_in_one_field_is_unwrapped_for_sinks() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let mut document = Automerge::new();
     let json = br#"{"name": "alpha", "position": [48.1, 11.5]}"#;
     document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "data", json.to_vec())).unwrap();
-    bench.push("reports:1", &document);
-    send_snapshot(&mut bench, document.save());
-    bench.submit().await;
-    bench.settled().await;
-    let stored = bench.journal.stored.lock().unwrap();
+    harness.push("reports:1", &document);
+    send_snapshot(&mut harness, document.save());
+    harness.submit().await;
+    harness.settled().await;
+    let stored = harness.journal.stored.lock().unwrap();
     let patches: Vec<serde_json::Value> = stored
         .events
         .iter()
@@ -144,13 +145,13 @@ async fn json_stored_in_one_field_is_unwrapped_for_sinks() {
 
 #[tokio::test]
 async fn known_tombstone_does_not_load_a_replica() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let payload = b"tombstone".as_slice().into();
     let tombstone =
         DocumentMessage::Tombstone { key: KEY.into(), deleted_by: "node-b".into(), payload };
-    bench.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
-    journal(&mut bench).await;
-    let mut next = Bench::over(bench.journal.clone());
+    harness.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
+    journal(&mut harness).await;
+    let mut next = Harness::over(harness.journal.clone());
     next.observation.take(LINK, tombstone, Instant::now()).unwrap();
     assert_eq!(next.observation.replica_json(&key(KEY)), None);
 }

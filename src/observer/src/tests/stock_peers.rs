@@ -14,8 +14,8 @@ use prometheus::Registry;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
 
-use super::bench::device;
 use super::fake_journal::FakeJournal;
+use super::harness::device;
 use super::random::Below as _;
 use crate::document::chunks;
 use crate::document::replica::materialize;

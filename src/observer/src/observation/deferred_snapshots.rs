@@ -104,33 +104,33 @@ mod tests {
 
     #[test]
     fn only_the_newest_deferred_snapshot_is_decoded() {
-        let (mut latest, now) =
+        let (mut deferred, now) =
             (DeferredSnapshots::default(), Instant::now() + Duration::from_secs(1));
         let key = |name: &str| DocumentKey::from_trusted(format!("platforms:{name}"));
-        assert!(latest.offer(1, &key("a"), state(1), now).is_some(), "nothing was read before");
-        latest.record_decode_time(Duration::from_millis(10), now);
-        assert_eq!(latest.due(), None);
+        assert!(deferred.offer(1, &key("a"), state(1), now).is_some(), "nothing was read before");
+        deferred.record_decode_time(Duration::from_millis(10), now);
+        assert_eq!(deferred.due(), None);
         for fill in 2..5 {
-            assert!(latest.offer(1, &key("a"), state(fill), now).is_none());
-            assert!(latest.offer(1, &key("b"), state(fill), now).is_none());
+            assert!(deferred.offer(1, &key("a"), state(fill), now).is_none());
+            assert!(deferred.offer(1, &key("b"), state(fill), now).is_none());
         }
-        assert!(latest.offer(1, &key("c"), Bytes::from_static(b"small"), now).is_some());
-        assert_eq!(latest.due(), Some(now + Duration::from_millis(30)));
-        assert_eq!(latest.take(), Some((1, key("a"), state(4))));
-        latest.forget_link(1);
-        assert_eq!((latest.take(), latest.bytes), (None, 0));
+        assert!(deferred.offer(1, &key("c"), Bytes::from_static(b"small"), now).is_some());
+        assert_eq!(deferred.due(), Some(now + Duration::from_millis(30)));
+        assert_eq!(deferred.take(), Some((1, key("a"), state(4))));
+        deferred.forget_link(1);
+        assert_eq!((deferred.take(), deferred.bytes), (None, 0));
     }
 
     #[test]
     fn snapshot_over_the_buffer_limit_is_decoded_immediately() {
-        let (mut latest, now) = (DeferredSnapshots::default(), Instant::now());
-        latest.record_decode_time(Duration::from_secs(9), now);
+        let (mut deferred, now) = (DeferredSnapshots::default(), Instant::now());
+        deferred.record_decode_time(Duration::from_secs(9), now);
         let large = Bytes::from(vec![0; WAITING_BYTES_MAX]);
         let key = DocumentKey::from_trusted("platforms:a".to_owned());
-        assert!(latest.offer(1, &key, large.clone(), now).is_none());
+        assert!(deferred.offer(1, &key, large.clone(), now).is_none());
         let other = DocumentKey::from_trusted("platforms:b".to_owned());
-        assert!(latest.offer(1, &other, state(1), now).is_some());
-        assert_eq!(latest.take(), Some((1, key, large)));
-        assert_eq!(latest.due(), None);
+        assert!(deferred.offer(1, &other, state(1), now).is_some());
+        assert_eq!(deferred.take(), Some((1, key, large)));
+        assert_eq!(deferred.due(), None);
     }
 }

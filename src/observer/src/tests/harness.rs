@@ -26,7 +26,7 @@ pub(super) const LINK: LinkId = 1;
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An observation and its pipeline, backed by an in-memory journal.
-pub(super) struct Bench {
+pub(super) struct Harness {
     pub journal: FakeJournal,
     pub observation: Observation<FakeJournal>,
     jobs: mpsc::Sender<Job>,
@@ -48,7 +48,7 @@ pub(super) fn key(text: &str) -> DocumentKey {
     DocumentKey::from_trusted(text)
 }
 
-impl Bench {
+impl Harness {
     /// Starts with one link, [`LINK`].
     pub(super) fn new() -> Self {
         Self::over(FakeJournal::new())

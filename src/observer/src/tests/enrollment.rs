@@ -25,7 +25,7 @@ use peat_gateway_state::record::{self, EnrollmentPolicy};
 use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use crate::link::admission::EnrollmentHandler;
+use crate::link::enrollment::EnrollmentHandler;
 
 /// A gateway with one formation.
 struct Gateway {
