@@ -3,51 +3,18 @@
 //! [`SinkCredentials`] is encoded as JSON and then encrypted. Each sink type specifies which fields it accepts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use peat_gateway_config::Secret;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
 use super::Invalid;
 
+pub use peat_gateway_api_types::SecretText;
+
 /// The fields that contain PEM data.
 pub(super) const TLS_FIELDS: [&str; 3] = ["ca", "client_certificate", "client_key"];
-
-/// A secret string. Zeroized on drop and redacted in `Debug` output.
-#[derive(Clone, PartialEq, Eq)]
-pub struct SecretText(Zeroizing<String>);
-
-impl SecretText {
-    /// Wraps a string.
-    pub fn new(text: impl Into<String>) -> Self {
-        Self(Zeroizing::new(text.into()))
-    }
-
-    /// Returns the secret itself; the caller must not log it.
-    pub fn expose(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for SecretText {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("[redacted]")
-    }
-}
-
-impl<'de> Deserialize<'de> for SecretText {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        String::deserialize(from).map(Self::new)
-    }
-}
-
-impl Serialize for SecretText {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&self.0)
-    }
-}
 
 /// Stored credentials could not be decoded. It has no source, because the parser's message may quote a secret.
 #[derive(Clone, Copy, Debug, Error)]
