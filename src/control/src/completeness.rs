@@ -4,7 +4,7 @@
 //! the report. A formation that is missing from a fresh report is `unknown`, never `complete`.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use peat_gateway_api_types::{CompletenessStatus, FormationCompleteness, Gap, GapReason};
@@ -13,8 +13,9 @@ use peat_gateway_state::record::{Formation, FormationStatus};
 
 use super::access::Operation;
 use super::reach::{Bookmark, Reach};
-use super::vitals::Question;
-use super::{Call, Error, Page, Reply, Service};
+use super::store::Store;
+use super::vitals::{Nodes, Question};
+use super::{Call, Error, Page, Reply};
 
 /// Maximum age of a cached report. Longer than a poll that waits for an unreachable member.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(5);
@@ -57,12 +58,24 @@ fn unknown((org_id, app_id): (String, String)) -> FormationCompleteness {
     }
 }
 
-impl Service {
+/// Reports whether the gateway has all of each formation's data.
+#[derive(Clone)]
+pub struct Completeness {
+    store: Store,
+    nodes: Nodes,
+    cache: Arc<Cache>,
+}
+
+impl Completeness {
+    pub(crate) fn new(store: Store, nodes: Nodes) -> Self {
+        Self { store, nodes, cache: Arc::default() }
+    }
+
     /// Lists the completeness of the active formations visible to the caller, starting after `after`.
     ///
     /// # Errors
     /// The caller isn't allowed to read any formation in `reach`, or the organization doesn't exist.
-    pub async fn completeness(
+    pub async fn list(
         &self,
         call: &Call,
         reach: Reach,
@@ -70,9 +83,9 @@ impl Service {
         limit: usize,
     ) -> Result<Reply<Page<FormationCompleteness>>, Error> {
         reach.authorize(&call.caller, Operation::ReadFormation)?;
-        let (after, cache) = (Bookmark::read(after), self.completeness.clone());
+        let (after, cache) = (Bookmark::read(after), self.cache.clone());
         // A local read, because a node without a quorum must still be able to report `unknown`.
-        let snapshot = self.read_since(call.consistency.min_index).await?;
+        let snapshot = self.store.read_since(call.consistency.min_index).await?;
         let caller = call.caller.clone();
         snapshot
             .read_long(move |reader| {
@@ -87,16 +100,17 @@ impl Service {
     }
 
     /// Returns the worst status of any active formation; `None` if there is no such formation.
-    pub fn worst_completeness(&self) -> Option<CompletenessStatus> {
-        self.completeness.read(|report| report.values().map(|one| one.status).max())
+    pub fn worst_status(&self) -> Option<CompletenessStatus> {
+        self.cache.read(|report| report.values().map(|one| one.status).max())
     }
 
     /// Polls the leader, and returns the completeness of every active formation.
     ///
     /// # Errors
     /// This node's state can't be read.
-    pub async fn refresh_completeness(&self) -> Result<Vec<FormationCompleteness>, Error> {
-        let active = self.read_here().await?.read_long(|view| Ok(query::active_formations(view)?));
+    pub async fn refresh(&self) -> Result<Vec<FormationCompleteness>, Error> {
+        let active =
+            self.store.read_local().await?.read_long(|view| Ok(query::active_formations(view)?));
         let active = active.await?.value;
         let mut reported = if active.is_empty() { Report::new() } else { self.poll_leader().await };
         let all = active.iter().map(|formation| {
@@ -104,14 +118,15 @@ impl Service {
             reported.remove(&key).unwrap_or_else(|| unknown(key))
         });
         let all: Vec<_> = all.collect();
-        self.completeness.replace(all.clone());
+        self.cache.replace(all.clone());
         Ok(all)
     }
 
     /// Returns the leader's report, which is empty if the leader doesn't respond.
     async fn poll_leader(&self) -> Report {
-        let survey = self.ask_members::<Vec<FormationCompleteness>>(Question::Completeness).await;
-        let leader = self.cluster.leader();
+        let survey =
+            self.nodes.query_all::<Vec<FormationCompleteness>>(Question::Completeness).await;
+        let leader = self.store.leader();
         let members = survey.into_iter().flat_map(|survey| survey.value);
         members
             .filter(|member| Some(member.node_id) == leader)

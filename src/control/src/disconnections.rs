@@ -11,7 +11,8 @@ use peat_gateway_state::{Actor, Command, EntryPosition, Envelope, Reader, apply,
 use super::access::{Operation, Resource, authorize};
 use super::formation_ref::FormationRef;
 use super::presence::Links;
-use super::{Call, Error, Kind, Reply, Service};
+use super::store::Store;
+use super::{Call, Error, Kind, Reply};
 
 /// Maximum number of devices listed in an error message.
 const NAMED_MAX: usize = 10;
@@ -34,12 +35,22 @@ pub enum Action {
     },
 }
 
-impl Service {
+/// Previews which devices an action would disconnect.
+#[derive(Clone)]
+pub struct Disconnections {
+    store: Store,
+}
+
+impl Disconnections {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Lists the devices that an action would disconnect. Changes nothing.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn affected_devices(
+    pub async fn preview(
         &self,
         call: &Call,
         (org, app): (&str, &str),
@@ -51,7 +62,7 @@ impl Service {
         }
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
         let place = FormationRef::parse(org, app)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let (formation, index) = (place.formation(&snapshot)?, snapshot.index());
         let list = move |reader: &dyn Reader| {
             let mut devices = match action {

@@ -15,7 +15,8 @@ use peat_gateway_state::{Reader, Space, keys, query};
 
 use super::access::{Operation, Resource};
 use super::reach::Reach;
-use super::{Call, Error, Page, Reply, Service};
+use super::store::Store;
+use super::{Call, Error, Page, Reply};
 
 /// Sampling interval.
 const STEP_MS: u64 = 5000;
@@ -64,15 +65,26 @@ impl Recorder {
     }
 }
 
-impl Service {
+/// Samples and reports the event flow.
+#[derive(Clone)]
+pub struct EventFlow {
+    store: Store,
+    recorder: Arc<Recorder>,
+}
+
+impl EventFlow {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store, recorder: Arc::default() }
+    }
+
     /// Samples the flow until the future is dropped. All nodes sample at the same wall-clock times.
-    pub async fn record_flow(self) {
+    pub async fn run_sampler(self) {
         loop {
             let now = unix_ms();
             let at = (now + 1).next_multiple_of(STEP_MS);
             tokio::time::sleep(Duration::from_millis(at - now)).await;
-            match self.flows(0).await {
-                Ok(flows) => self.flow.add(at, &flows),
+            match self.current(0).await {
+                Ok(flows) => self.recorder.add(at, &flows),
                 Err(error) => tracing::debug!(%error, "failed to sample the event flow"),
             }
         }
@@ -82,7 +94,7 @@ impl Service {
     ///
     /// # Errors
     /// The caller isn't allowed to read any sink in the requested scope.
-    pub async fn flow(
+    pub async fn list(
         &self,
         call: &Call,
         reach: Reach,
@@ -91,8 +103,8 @@ impl Service {
         limit: usize,
     ) -> Result<Reply<Page<FlowSeries>>, Error> {
         reach.authorize(&call.caller, Operation::ReadSink)?;
-        let index = self.read(call).await?.index();
-        let flows = self.flows(index).await?;
+        let index = self.store.read(call).await?.index();
+        let flows = self.current(index).await?;
         let shown = flows.iter().filter(|(org, _)| {
             Some(org.as_str()) > after
                 && reach.shows(
@@ -102,14 +114,14 @@ impl Service {
                 )
         });
         let series =
-            shown.take(limit + 1).map(|(org, current)| self.flow.series(org, current, since));
+            shown.take(limit + 1).map(|(org, current)| self.recorder.series(org, current, since));
         Ok(Reply { value: Page::cut(series.collect(), limit), index })
     }
 
     /// Returns the flows from this node's state, which must have applied `min_index`. Reads the state only if it
     /// has changed.
-    pub(super) async fn flows(&self, min_index: u64) -> Result<Arc<Flows>, Error> {
-        let changes = *self.cluster.changes().borrow();
+    pub(super) async fn current(&self, min_index: u64) -> Result<Arc<Flows>, Error> {
+        let changes = *self.store.changes().borrow();
         let moved = changes
             .journal
             .max(changes.cursors)
@@ -117,10 +129,10 @@ impl Service {
             .max(changes.formations)
             .max(changes.letters);
         // Concurrent callers wait here and share one read.
-        let mut newest = self.flow.newest.lock().await;
+        let mut newest = self.recorder.newest.lock().await;
         // A view is published shortly before its change notification.
         if newest.0 < moved || changes.applied < min_index {
-            let snapshot = self.read_here().await?;
+            let snapshot = self.store.read_local().await?;
             let index = snapshot.index();
             let read = tokio::task::spawn_blocking(move || read_flows(snapshot.reader())).await;
             *newest = (index, Arc::new(read.map_err(Error::internal)??));

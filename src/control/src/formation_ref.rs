@@ -5,7 +5,8 @@ use peat_gateway_state::record::Formation;
 use peat_gateway_state::{ReadError, Reader, query};
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Page, Reply, Service, Snapshot, existing_organization};
+use super::store::Store;
+use super::{Call, Error, Page, Reply, Snapshot, existing_organization};
 
 /// The validated IDs of an organization and one of its formations.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +44,7 @@ pub(super) fn app_id(text: &str) -> Result<AppId, Error> {
     AppId::parse(text).map_err(|_| Error::not_found("formation", text))
 }
 
-impl Service {
+impl Store {
     /// Returns a page of an organization's records.
     pub(super) async fn page_of_organization<K, T>(
         &self,

@@ -1,6 +1,6 @@
 //! Reads and follows an organization's journal.
 
-use peat_gateway_cluster::{Changes, Consistency};
+use peat_gateway_cluster::Changes;
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::{self, JournalledEvent};
 use peat_gateway_state::record::{AuditAction, EventKind, Provenance};
@@ -8,10 +8,10 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::access::{Operation, Resource, authorize};
-use super::{
-    Call, Caller, Error, READ_TIMEOUT, Reply, Service, Snapshot, existing_organization, org_id,
-};
+use super::access::{Authenticator, Operation, Resource, authorize};
+use super::audit::accesses::AccessLog;
+use super::store::Store;
+use super::{Call, Caller, Error, Reply, Snapshot, existing_organization, org_id};
 
 /// Maximum size of the changes in one response, in bytes. A page with fewer events than the limit is therefore
 /// not necessarily the last.
@@ -63,12 +63,24 @@ pub struct Tail {
     pub trimmed: u64,
 }
 
-impl Service {
+/// Reads and follows journals.
+#[derive(Clone)]
+pub struct Journal {
+    store: Store,
+    authenticator: Authenticator,
+    access_log: AccessLog,
+}
+
+impl Journal {
+    pub(crate) fn new(store: Store, authenticator: Authenticator, access_log: AccessLog) -> Self {
+        Self { store, authenticator, access_log }
+    }
+
     /// Returns the events with a sequence number greater than `after`, in order.
     ///
     /// # Errors
     /// `not_found` if the organization doesn't exist.
-    pub async fn journal(
+    pub async fn read(
         &self,
         call: &Call,
         org: &str,
@@ -77,9 +89,9 @@ impl Service {
     ) -> Result<Reply<Tail>, Error> {
         authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         existing_organization(&snapshot, &org)?;
-        self.note_journal_read(call, &snapshot, &org)?;
+        self.record_read(call, &snapshot, &org)?;
         let index = snapshot.index();
         Ok(Reply { value: tail(&snapshot, &org, after, limit)?, index })
     }
@@ -88,7 +100,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found` if the organization doesn't exist.
-    pub async fn follow_journal(
+    pub async fn follow(
         &self,
         call: &Call,
         org: &str,
@@ -96,13 +108,14 @@ impl Service {
     ) -> Result<Reply<Follower>, Error> {
         authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let changes = self.cluster.changes();
-        let snapshot = self.read(call).await?;
+        let changes = self.store.changes();
+        let snapshot = self.store.read(call).await?;
         existing_organization(&snapshot, &org)?;
-        self.note_journal_read(call, &snapshot, &org)?;
+        self.record_read(call, &snapshot, &org)?;
         let head = query::journal_bounds(snapshot.reader(), &org)?.last;
         let follower = Follower {
-            service: self.clone(),
+            store: self.store.clone(),
+            authenticator: self.authenticator.clone(),
             caller: call.caller.clone(),
             org,
             changes,
@@ -111,13 +124,8 @@ impl Service {
         Ok(Reply { value: follower, index: snapshot.index() })
     }
 
-    fn note_journal_read(
-        &self,
-        call: &Call,
-        snapshot: &Snapshot,
-        org: &OrgId,
-    ) -> Result<(), Error> {
-        self.note_access(
+    fn record_read(&self, call: &Call, snapshot: &Snapshot, org: &OrgId) -> Result<(), Error> {
+        self.access_log.record(
             call,
             snapshot.reader(),
             Some(org),
@@ -129,7 +137,8 @@ impl Service {
 
 /// Follows an organization's journal on this node.
 pub struct Follower {
-    service: Service,
+    store: Store,
+    authenticator: Authenticator,
     caller: Caller,
     org: OrgId,
     changes: watch::Receiver<Changes>,
@@ -156,10 +165,9 @@ impl Follower {
         loop {
             // Load the counter before the read, so that an event appended in between wakes the next wait.
             let seen = self.changes.borrow_and_update().journal;
-            let caller = self.service.refreshed(&self.caller).await?;
+            let caller = self.authenticator.refresh(&self.caller).await?;
             authorize(&caller, Operation::ReadJournal, Resource::Organization(self.org.as_str()))?;
-            let consistency = Consistency { stale: true, ..Consistency::default() };
-            let snapshot = self.service.cluster.read(consistency, READ_TIMEOUT).await?;
+            let snapshot = self.store.read_local().await?;
             if query::organization(snapshot.reader(), &self.org)?.is_none() {
                 return Ok(None);
             }

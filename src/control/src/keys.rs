@@ -2,29 +2,29 @@
 
 use std::collections::BTreeMap;
 
+pub use peat_gateway_api_types::REWRAP_ROWS_PER_SECOND_DEFAULT;
 use peat_gateway_cluster::NodeStatus;
-use peat_gateway_keys::KeyError;
 use peat_gateway_keys::check::{KEY_CHECK_TEXT, key_check_binding};
 use peat_gateway_keys::ring::sealed_with;
+use peat_gateway_keys::{KeyError, Keyring};
 use peat_gateway_state::command::{BeginRewrap, ReportKeys};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{KeyRewrap, NodeKeys};
 use peat_gateway_state::{Command, Outcome, query};
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Kind, Reply, Service, Snapshot, unexpected};
+use super::store::Store;
+use super::{Call, Error, Kind, Reply, Snapshot, unexpected};
 
 /// Timeout for members to report their status.
 const MEMBERS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
-/// The default rate of a re-wrap, in secrets per second.
-pub const REWRAP_ROWS_PER_SECOND_DEFAULT: u32 = 100;
 
 /// The status of a cluster's encryption keys.
 #[derive(Clone, Debug)]
 pub struct KeysStatus {
     /// The name of the active key, which encrypts new secrets.
     pub sealing: String,
-    /// The key that [`Service::rotate_keys`] would rotate to on this node.
+    /// The key that [`Keys::rotate`] would rotate to on this node.
     pub configured: String,
     /// The keys that each member can use. Empty for a member that hasn't reported its keys.
     pub nodes: Vec<(NodeStatus, Vec<String>)>,
@@ -34,9 +34,20 @@ pub struct KeysStatus {
     pub problems: Vec<String>,
 }
 
-impl Service {
+/// Reports on and rotates encryption keys.
+#[derive(Clone)]
+pub struct Keys {
+    store: Store,
+    keyring: Keyring,
+}
+
+impl Keys {
+    pub(crate) fn new(store: Store, keyring: Keyring) -> Self {
+        Self { store, keyring }
+    }
+
     /// Returns the known problems of this node's key providers, one sentence each, without contacting them.
-    pub fn key_problems(&self) -> Vec<String> {
+    pub fn problems(&self) -> Vec<String> {
         self.keyring.problems()
     }
 
@@ -44,17 +55,17 @@ impl Service {
     ///
     /// # Errors
     /// `not_initialized`.
-    pub async fn keys(&self, call: &Call) -> Result<Reply<KeysStatus>, Error> {
+    pub async fn status(&self, call: &Call) -> Result<Reply<KeysStatus>, Error> {
         authorize(&call.caller, Operation::ReadKeys, Resource::Platform)?;
-        let members = self.cluster.members(MEMBERS_TIMEOUT).await;
-        let snapshot = self.read(call).await?;
+        let members = self.store.members(MEMBERS_TIMEOUT).await;
+        let snapshot = self.store.read(call).await?;
         let reported = query::node_keys(snapshot.reader())?;
         let value = KeysStatus {
             sealing: sealing(&snapshot)?.0,
             configured: self.configured(),
             nodes: members.into_iter().map(|member| with_keys(member, &reported)).collect(),
             rewrap: query::key_rewrap(snapshot.reader())?,
-            problems: self.key_problems(),
+            problems: self.problems(),
         };
         Ok(Reply { value, index: snapshot.index() })
     }
@@ -63,9 +74,9 @@ impl Service {
     ///
     /// # Errors
     /// `internal` if the state can't be read.
-    pub async fn keys_in_use(&self, call: &Call) -> Result<Reply<BTreeMap<String, u64>>, Error> {
+    pub async fn usage(&self, call: &Call) -> Result<Reply<BTreeMap<String, u64>>, Error> {
         authorize(&call.caller, Operation::ReadKeys, Resource::Platform)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         count(snapshot).await
     }
 
@@ -75,7 +86,7 @@ impl Service {
     /// # Errors
     /// `key_missing` if a member can't use the key; `key_has_no_versions` if the key is already active and
     /// isn't versioned; `key_provider_unavailable`.
-    pub async fn rotate_keys(
+    pub async fn rotate(
         &self,
         call: &Call,
         rows_per_second: u32,
@@ -83,7 +94,7 @@ impl Service {
         authorize(&call.caller, Operation::RotateKeys, Resource::Platform)?;
         let key = self.configured();
         let (seals_already, under_way) = {
-            let snapshot = self.read_newest(call.consistency.min_index).await?;
+            let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
             let under_way = query::key_rewrap(snapshot.reader())?
                 .filter(|rewrap| rewrap.key == key && rewrap.finished_at.is_none())
                 .map(|value| Reply { value, index: snapshot.index() });
@@ -94,7 +105,7 @@ impl Service {
             if let Some(under_way) = under_way {
                 return Ok(under_way);
             }
-            self.make_version(&key).await?;
+            self.create_version(&key).await?;
         }
         self.begin_rewrap(call, key, rows_per_second).await
     }
@@ -103,13 +114,13 @@ impl Service {
     ///
     /// # Errors
     /// `key_provider_unavailable`.
-    pub async fn rewrap_keys(
+    pub async fn rewrap(
         &self,
         call: &Call,
         rows_per_second: u32,
     ) -> Result<Reply<KeyRewrap>, Error> {
         authorize(&call.caller, Operation::RotateKeys, Resource::Platform)?;
-        let (key, _) = sealing(&self.read_newest(call.consistency.min_index).await?)?;
+        let (key, _) = sealing(&self.store.read_linearizable(call.consistency.min_index).await?)?;
         self.begin_rewrap(call, key, rows_per_second).await
     }
 
@@ -118,7 +129,7 @@ impl Service {
         self.keyring.key_names().into_iter().next().unwrap_or_default()
     }
 
-    async fn make_version(&self, key: &str) -> Result<(), Error> {
+    async fn create_version(&self, key: &str) -> Result<(), Error> {
         if key.starts_with("vault:") {
             return Ok(self.keyring.rotate(key).await?);
         }
@@ -138,9 +149,9 @@ impl Service {
 
     /// Fails if the cluster version is too old for nodes to report their keys.
     fn check_version(&self) -> Result<(), Error> {
-        let report = ReportKeys { node: self.cluster.node_id(), keys: Vec::new() };
+        let report = ReportKeys { node: self.store.node_id(), keys: Vec::new() };
         let needed = Command::ReportKeys(report).minimum_version();
-        if needed <= self.cluster.cluster_version() {
+        if needed <= self.store.cluster_version() {
             return Ok(());
         }
         let detail = format!(
@@ -157,8 +168,8 @@ impl Service {
         rows_per_second: u32,
     ) -> Result<Reply<KeyRewrap>, Error> {
         self.check_version()?;
-        let members = self.cluster.members(MEMBERS_TIMEOUT).await;
-        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let members = self.store.members(MEMBERS_TIMEOUT).await;
+        let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         let reported = query::node_keys(snapshot.reader())?;
         let without: Vec<String> = members
             .into_iter()
@@ -179,7 +190,7 @@ impl Service {
         let binding = key_check_binding(seal_domain);
         let key_check = self.keyring.seal_with(&key, &binding, KEY_CHECK_TEXT).await?;
         let command = BeginRewrap { key, key_check, rows_per_second, total };
-        let reply = self.propose(call, Command::BeginRewrap(command)).await?;
+        let reply = self.store.propose(call, Command::BeginRewrap(command)).await?;
         match reply.value {
             Outcome::Rewrap(value) => Ok(Reply { value, index: reply.index }),
             other => Err(unexpected(&other)),

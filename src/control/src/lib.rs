@@ -1,13 +1,17 @@
 //! The service layer: authorizes and validates a request, then proposes a command or reads the state.
 //!
 //! ```text
-//!   api, cli ──► Service ──► authorize ──► validate input ──► encrypt secrets
-//!                   │                                                │
-//!                   │ read, with the requested consistency           ▼ write
-//!                   └────────► Cluster (the node's Handle) ◄──── propose a command; `apply` decides
+//!   api ──► Service ──► a resource ──► authorize ──► validate input ──► encrypt secrets
+//!                           │                                                  │
+//!                           │ read, with the requested consistency             ▼ write
+//!                           └────────► Store ──► Cluster ◄──── propose a command; `apply` decides
 //! ```
 //!
-//! Only this module proposes client commands. The service performs the checks that `apply` can't: the
+//! [`Service`] only wires the [`Resources`] together. Each resource, such as [`organizations::Organizations`],
+//! has private fields that hold what its use cases need: the store, the keyring if it handles secrets, its own
+//! settings and caches, and any other resource that it depends on.
+//!
+//! Only this crate proposes client commands. The service performs the checks that `apply` can't: the
 //! caller's permissions, webhook addresses and credential formats. Only `apply` enforces uniqueness, quotas
 //! and revisions. Its rejections are returned as [`Error`]s with the same code.
 //!
@@ -18,6 +22,7 @@ pub mod access;
 pub mod audit;
 pub mod backup;
 pub mod cluster;
+mod compat;
 pub mod completeness;
 mod cpu_pool;
 pub mod disconnections;
@@ -45,11 +50,13 @@ pub mod removal;
 pub mod restored;
 pub mod rewrap;
 pub mod search;
+mod service;
 pub mod settings;
 pub mod sinks;
 pub mod snapshot;
 pub mod status;
 pub mod stopping;
+mod store;
 #[cfg(test)]
 mod tests;
 mod unit_checks;
@@ -58,23 +65,23 @@ pub mod usage;
 pub mod vitals;
 pub mod watch;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_cluster::{Consistency, Handle};
-use peat_gateway_state::command::{IDENTITY_FROM, Idempotency};
+use peat_gateway_cluster::Consistency;
+use peat_gateway_state::command::Idempotency;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
+use peat_gateway_state::{Actor, Outcome, query};
 
 pub use access::{Caller, Operation, Resource};
 pub use cluster::{Cluster, Snapshot, SnapshotSource};
 pub use error::{Error, Kind};
 pub use refusals::Refusals;
+pub use service::{Resources, Service};
 
 use formation_ref::{app_id, org_id};
 use mesh_address::MeshAddresses;
 use peat_gateway_cdc::sinks::NodeSettings;
-use peat_gateway_keys::{Binding, Keyring, SecretKind};
+use peat_gateway_keys::{Binding, SecretKind};
 
 /// Timeout for a proposal, after which its outcome is unknown.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -92,25 +99,6 @@ pub struct Settings {
     pub mesh: MeshAddresses,
     /// Network settings for identity providers, and the provider defined in the configuration.
     pub providers: providers::Settings,
-}
-
-/// The entry point to all of a node's operations. Cheap to clone.
-#[derive(Clone)]
-pub struct Service {
-    cluster: Arc<dyn Cluster>,
-    keyring: Keyring,
-    settings: Arc<Settings>,
-    flow: Arc<flow::Recorder>,
-    completeness: Arc<completeness::Cache>,
-    watchers: Arc<watch::Hub>,
-    busy: cpu_pool::CpuPool<enrollment::GenesisCache>,
-    rulebooks: Arc<enrollment::RuleSetCache>,
-    attempts: Arc<enrollment::EnrollmentLimiter>,
-    providers: Arc<providers::Cache>,
-    capacity: Arc<limits::Capacity>,
-    refusals: Arc<Refusals>,
-    accesses: Arc<audit::accesses::Accesses>,
-    usage: Arc<access::Usage>,
 }
 
 /// The context of a request: its caller, ID, idempotency key and consistency.
@@ -172,88 +160,6 @@ impl Call {
             source: self.source.clone(),
             request_id: self.request_id.clone(),
             method: self.caller.method().map(str::to_owned),
-        }
-    }
-}
-
-impl Service {
-    /// Creates the service for a running node.
-    pub fn new(handle: Handle, keyring: Keyring, settings: Settings) -> Self {
-        Self::over(Arc::new(handle), keyring, settings)
-    }
-
-    /// Creates the service on top of any implementation of the cluster interface.
-    pub fn over(cluster: Arc<dyn Cluster>, keyring: Keyring, settings: Settings) -> Self {
-        Self {
-            cluster,
-            keyring,
-            settings: Arc::new(settings),
-            flow: Arc::default(),
-            completeness: Arc::default(),
-            watchers: Arc::default(),
-            busy: cpu_pool::CpuPool::default(),
-            rulebooks: Arc::default(),
-            attempts: Arc::default(),
-            providers: Arc::default(),
-            capacity: Arc::default(),
-            refusals: Arc::default(),
-            accesses: Arc::default(),
-            usage: Arc::default(),
-        }
-    }
-
-    /// Returns this node's concurrency limits for requests and streams.
-    pub fn capacity(&self) -> &limits::Capacity {
-        &self.capacity
-    }
-
-    /// Returns the counters for rejected requests that have no audit entry of their own.
-    pub fn refusals(&self) -> &Refusals {
-        &self.refusals
-    }
-
-    /// Returns a view with the consistency that the request specifies.
-    async fn read(&self, call: &Call) -> Result<Snapshot, Error> {
-        self.cluster.read(call.consistency, READ_TIMEOUT).await.map_err(Error::from)
-    }
-
-    /// Returns a view of this node's applied state, however stale.
-    async fn read_here(&self) -> Result<Snapshot, Error> {
-        let consistency = Consistency { stale: true, ..Consistency::default() };
-        self.cluster.read(consistency, READ_TIMEOUT).await.map_err(Error::from)
-    }
-
-    /// Returns a view of this node's applied state that includes `min_index`.
-    async fn read_since(&self, min_index: u64) -> Result<Snapshot, Error> {
-        let consistency = Consistency { stale: true, min_index, ..Consistency::default() };
-        self.cluster.read(consistency, READ_TIMEOUT).await.map_err(Error::from)
-    }
-
-    /// Returns a linearizable view, for preparing a write.
-    async fn read_newest(&self, min_index: u64) -> Result<Snapshot, Error> {
-        let consistency = Consistency { min_index, ..Consistency::default() };
-        self.cluster.read(consistency, READ_TIMEOUT).await.map_err(Error::from)
-    }
-
-    /// Proposes a client command. A rejection is returned as an error.
-    async fn propose(&self, call: &Call, command: Command) -> Result<Reply<Outcome>, Error> {
-        let envelope =
-            Envelope::new(call.actor(), command).with_idempotency(call.idempotency.clone());
-        if let Some(reason) = &call.reason
-            && self.cluster.cluster_version() < IDENTITY_FROM
-        {
-            // Log entries can't carry a reason until the upgrade is finished. That must not block the write.
-            tracing::info!(request_id = call.request_id, reason, "write request includes a reason");
-            return self.propose_envelope(&envelope).await;
-        }
-        self.propose_envelope(&envelope.with_reason(call.reason.clone())).await
-    }
-
-    async fn propose_envelope(&self, envelope: &Envelope) -> Result<Reply<Outcome>, Error> {
-        let committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
-        match committed.outcome {
-            Outcome::Refused(refusal) => Err(refusal.into()),
-            outcome => Ok(Reply { value: outcome, index: committed.applied_index }),
         }
     }
 }

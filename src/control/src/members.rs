@@ -1,25 +1,38 @@
 //! Cluster membership changes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::{MembershipChanged, MembershipOrder};
 use peat_gateway_state::ids::NodeId;
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Kind, Reply, Service};
+use super::store::Store;
+use super::{Call, Cluster, Error, Kind, Reply};
 
 /// Timeout for a membership change, after which its outcome is unknown.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of addresses in a join request.
 const JOIN_ADDRESSES_MAX: usize = 16;
 
-impl Service {
+/// Changes the cluster membership.
+#[derive(Clone)]
+pub struct Members {
+    store: Store,
+    cluster: Arc<dyn Cluster>,
+}
+
+impl Members {
+    pub(crate) fn new(store: Store, cluster: Arc<dyn Cluster>) -> Self {
+        Self { store, cluster }
+    }
+
     /// Changes the cluster membership or transfers leadership. `expected` is the log index of the membership
     /// that the request is based on.
     ///
     /// # Errors
     /// `precondition_failed` if the membership has changed, and the errors listed on [`MembershipOrder`].
-    pub async fn change_members(
+    pub async fn change(
         &self,
         call: &Call,
         order: MembershipOrder,
@@ -38,21 +51,17 @@ impl Service {
     ///
     /// # Errors
     /// `already_in_a_cluster`; unavailable if other initial members are missing.
-    pub async fn found_cluster(&self, call: &Call) -> Result<Reply<()>, Error> {
+    pub async fn bootstrap(&self, call: &Call) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
         self.cluster.found(ORDER_TIMEOUT).await?;
-        Ok(Reply { value: (), index: self.applied_index() })
+        Ok(Reply { value: (), index: self.store.applied_index() })
     }
 
     /// Sends a join request for this waiting node to the members at these addresses.
     ///
     /// # Errors
     /// `already_in_a_cluster`; unavailable if no member accepts the node.
-    pub async fn join_cluster(
-        &self,
-        call: &Call,
-        addresses: &[String],
-    ) -> Result<Reply<()>, Error> {
+    pub async fn join(&self, call: &Call, addresses: &[String]) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
         if addresses.is_empty() || addresses.len() > JOIN_ADDRESSES_MAX {
             let detail = format!("specify 1 to {JOIN_ADDRESSES_MAX} member addresses");
@@ -62,7 +71,7 @@ impl Service {
             check_address(address, "/addresses")?;
         }
         self.cluster.join(addresses, ORDER_TIMEOUT).await?;
-        Ok(Reply { value: (), index: self.applied_index() })
+        Ok(Reply { value: (), index: self.store.applied_index() })
     }
 }
 

@@ -8,15 +8,26 @@ use peat_gateway_state::record::{Organization, OrganizationQuotas};
 use peat_gateway_state::{Command, Outcome, query};
 
 use super::access::{Operation, Resource, authorize};
+use super::store::Store;
 use super::unit_checks::check_quotas;
-use super::{Call, Error, Page, Reply, Service, org_id, unexpected};
+use super::{Call, Error, Page, Reply, org_id, unexpected};
 
-impl Service {
+/// Creates, reads, updates and deletes organizations.
+#[derive(Clone)]
+pub struct Organizations {
+    store: Store,
+}
+
+impl Organizations {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Creates an organization. Omitted quotas take their default values.
     ///
     /// # Errors
     /// `invalid_org_id`, `invalid_display_name`, `implausible_value`, `already_exists`.
-    pub async fn create_organization(
+    pub async fn create(
         &self,
         call: &Call,
         id: &str,
@@ -29,14 +40,14 @@ impl Service {
         check_quotas(&quotas)?;
         let quotas = with_defaults(quotas);
         let command = CreateOrganization { org_id, display_name, quotas };
-        organization(self.propose(call, Command::CreateOrganization(command)).await?)
+        organization(self.store.propose(call, Command::CreateOrganization(command)).await?)
     }
 
     /// Lists the organizations visible to the caller, ordered by ID, starting after `after`.
     ///
     /// # Errors
     /// The errors common to all reads.
-    pub async fn organizations(
+    pub async fn list(
         &self,
         call: &Call,
         after: Option<&str>,
@@ -44,7 +55,7 @@ impl Service {
     ) -> Result<Reply<Page<Organization>>, Error> {
         let sees_all = authorize(&call.caller, Operation::ReadOrganization, Resource::Platform);
         let after = after.map(OrgId::from_trusted);
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let found = match sees_all {
             Ok(()) => query::organizations(snapshot.reader(), after.as_ref(), limit + 1)?,
             Err(_) if call.caller.named().is_some() => {
@@ -66,10 +77,10 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn organization(&self, call: &Call, org: &str) -> Result<Reply<Organization>, Error> {
+    pub async fn get(&self, call: &Call, org: &str) -> Result<Reply<Organization>, Error> {
         authorize(&call.caller, Operation::ReadOrganization, Resource::Organization(org))?;
         let id = org_id(org)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let found = query::organization(snapshot.reader(), &id)?;
         let value = found.ok_or_else(|| Error::not_found("organization", org))?;
         Ok(Reply { value, index: snapshot.index() })
@@ -79,7 +90,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_display_name`, `implausible_value`.
-    pub async fn update_organization(
+    pub async fn update(
         &self,
         call: &Call,
         org: &str,
@@ -94,14 +105,14 @@ impl Service {
         check_quotas(&quotas)?;
         let command =
             UpdateOrganization { org_id: org_id(org)?, expected_revision, display_name, quotas };
-        organization(self.propose(call, Command::UpdateOrganization(command)).await?)
+        organization(self.store.propose(call, Command::UpdateOrganization(command)).await?)
     }
 
     /// Deletes an organization and all of its resources. Its audit chain is retained.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`.
-    pub async fn delete_organization(
+    pub async fn delete(
         &self,
         call: &Call,
         org: &str,
@@ -109,7 +120,7 @@ impl Service {
     ) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::DeleteOrganization, Resource::Organization(org))?;
         let command = DeleteOrganization { org_id: org_id(org)?, expected_revision };
-        let reply = self.propose(call, Command::DeleteOrganization(command)).await?;
+        let reply = self.store.propose(call, Command::DeleteOrganization(command)).await?;
         Ok(reply.map(|_| ()))
     }
 }

@@ -9,7 +9,8 @@ use peat_gateway_state::{Reader, Space, keys, query};
 use super::access::{Operation, Resource, authorize};
 use super::formation_ref::FormationRef;
 use super::reach::{Bookmark, Reach};
-use super::{Call, Error, Page, Reply, Service};
+use super::store::Store;
+use super::{Call, Error, Page, Reply};
 
 /// A peer that the gateway has seen.
 #[derive(Debug)]
@@ -60,12 +61,22 @@ impl Links {
     }
 }
 
-impl Service {
+/// Lists peers and devices with their connection status.
+#[derive(Clone)]
+pub struct Presence {
+    store: Store,
+}
+
+impl Presence {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Lists the peers that the gateway has seen in a formation, ordered by endpoint ID, starting after `after`.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn peers(
+    pub async fn list_peers(
         &self,
         call: &Call,
         (org, app): (&str, &str),
@@ -75,41 +86,43 @@ impl Service {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
         let FormationRef { org, app } = FormationRef::parse(org, app)?;
-        self.read_at_length(call, move |reader, _| {
-            let formation = query::formation(reader, &org, &app)?
-                .ok_or_else(|| Error::not_found("formation", app.as_str()))?;
-            let links = Links::of(reader, &formation)?;
-            let last = keys::peer(&org, &app, &after.unwrap_or_default());
-            let mut found = Vec::new();
-            query::scan_records(
-                reader,
-                Space::Peer,
-                &keys::after(keys::formation_range(&org, &app), &last),
-                false,
-                &mut |_, peer: Peer| {
-                    found.push(MetPeer {
-                        connected_since: links.since(&peer),
-                        peer,
-                        node_id: None,
-                    });
-                    found.len() <= limit
-                },
-            )?;
-            for met in &mut found {
-                if let Some(key) = PublicKey::from_hex(&met.peer.peer_id).filter(|_| sees_names) {
-                    met.node_id = query::node_of_key(reader, &org, &app, &key)?;
+        self.store
+            .read_blocking(call, move |reader, _| {
+                let formation = query::formation(reader, &org, &app)?
+                    .ok_or_else(|| Error::not_found("formation", app.as_str()))?;
+                let links = Links::of(reader, &formation)?;
+                let last = keys::peer(&org, &app, &after.unwrap_or_default());
+                let mut found = Vec::new();
+                query::scan_records(
+                    reader,
+                    Space::Peer,
+                    &keys::after(keys::formation_range(&org, &app), &last),
+                    false,
+                    &mut |_, peer: Peer| {
+                        found.push(MetPeer {
+                            connected_since: links.since(&peer),
+                            peer,
+                            node_id: None,
+                        });
+                        found.len() <= limit
+                    },
+                )?;
+                for met in &mut found {
+                    if let Some(key) = PublicKey::from_hex(&met.peer.peer_id).filter(|_| sees_names)
+                    {
+                        met.node_id = query::node_of_key(reader, &org, &app, &key)?;
+                    }
                 }
-            }
-            Ok(Page::cut(found, limit))
-        })
-        .await
+                Ok(Page::cut(found, limit))
+            })
+            .await
     }
 
     /// Lists certified devices, ordered by organization, formation and node ID, starting after `after`.
     ///
     /// # Errors
     /// The caller isn't allowed to read any certificate in the requested scope.
-    pub async fn devices(
+    pub async fn list_devices(
         &self,
         call: &Call,
         reach: Reach,
@@ -118,35 +131,36 @@ impl Service {
         limit: usize,
     ) -> Result<Reply<Page<Device>>, Error> {
         reach.authorize(&call.caller, Operation::ReadCertificate)?;
-        self.read_at_length(call, move |reader, caller| {
-            let last =
-                keys::certificate(&after.org, &after.app, &MeshNodeId::from_trusted(after.id));
-            let mut found = Vec::new();
-            for formation in reach.formations(reader, caller, Operation::ReadCertificate)? {
-                let links = Links::of(reader, &formation)?;
-                for certificate in
-                    filter.find(reader, &formation, &last, limit + 1 - found.len())?
-                {
-                    let peer = query::peer(
-                        reader,
-                        &formation.org_id,
-                        &formation.app_id,
-                        &certificate.subject.to_string(),
-                    )?;
-                    let connected_since = peer.as_ref().and_then(|peer| links.since(peer));
-                    found.push(Device {
-                        certificate,
-                        connected_since,
-                        last_seen: peer.map(|peer| peer.last_seen),
-                    });
+        self.store
+            .read_blocking(call, move |reader, caller| {
+                let last =
+                    keys::certificate(&after.org, &after.app, &MeshNodeId::from_trusted(after.id));
+                let mut found = Vec::new();
+                for formation in reach.formations(reader, caller, Operation::ReadCertificate)? {
+                    let links = Links::of(reader, &formation)?;
+                    for certificate in
+                        filter.find(reader, &formation, &last, limit + 1 - found.len())?
+                    {
+                        let peer = query::peer(
+                            reader,
+                            &formation.org_id,
+                            &formation.app_id,
+                            &certificate.subject.to_string(),
+                        )?;
+                        let connected_since = peer.as_ref().and_then(|peer| links.since(peer));
+                        found.push(Device {
+                            certificate,
+                            connected_since,
+                            last_seen: peer.map(|peer| peer.last_seen),
+                        });
+                    }
+                    if found.len() > limit {
+                        break;
+                    }
                 }
-                if found.len() > limit {
-                    break;
-                }
-            }
-            Ok(Page::cut(found, limit))
-        })
-        .await
+                Ok(Page::cut(found, limit))
+            })
+            .await
     }
 }
 

@@ -7,8 +7,8 @@ use peat_gateway_state::keys::KeyRange;
 use peat_gateway_state::record::Formation;
 use peat_gateway_state::{Reader, Space, keys, query};
 
+use super::Error;
 use super::access::{Caller, Operation, Resource, authorize};
-use super::{Call, Error, Reply, Service};
 
 /// The formations that a request covers. Defaults to all that are visible to the caller.
 #[derive(Clone, Debug, Default)]
@@ -119,17 +119,5 @@ impl Bookmark {
         let mut parts = text.unwrap_or_default().splitn(3, '/');
         let mut next = || parts.next().unwrap_or_default().to_owned();
         Self { org: OrgId::from_trusted(next()), app: AppId::from_trusted(next()), id: next() }
-    }
-}
-
-impl Service {
-    /// Runs a long read on a blocking thread, with the consistency that the request specifies.
-    pub(super) async fn read_at_length<T: Send + 'static>(
-        &self,
-        call: &Call,
-        read: impl FnOnce(&dyn Reader, &Caller) -> Result<T, Error> + Send + 'static,
-    ) -> Result<Reply<T>, Error> {
-        let (snapshot, caller) = (self.read(call).await?, call.caller.clone());
-        snapshot.read_long(move |reader| read(reader, &caller)).await
     }
 }

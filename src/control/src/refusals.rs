@@ -1,15 +1,18 @@
 //! Aggregates rejected requests per source and minute, so that clients can't flood the audit log.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use peat_gateway_state::Actor;
-use peat_gateway_state::command::{REFUSALS_PER_COMMAND_MAX, RefusalRecord};
+use peat_gateway_state::command::{REFUSALS_PER_COMMAND_MAX, RecordRefusals, RefusalRecord};
+use peat_gateway_state::{Actor, Command};
 use tokio_util::sync::CancellationToken;
 
 use super::formation_ref::FormationRef;
-use super::{Caller, Error, Kind, Service};
+use super::store::Store;
+use super::{Caller, Error, Kind};
+#[doc(hidden)]
+pub use crate::compat::run_rejection_log as record;
 
 /// How long rejections are aggregated before they are written.
 pub(super) const WINDOW: Duration = Duration::from_secs(60);
@@ -100,10 +103,21 @@ pub struct FailedRequest<'a> {
     pub formation: Option<(&'a str, &'a str)>,
 }
 
-impl Service {
+/// Records rejected requests in the audit log.
+#[derive(Clone)]
+pub struct RejectionLog {
+    store: Store,
+    counts: Arc<Refusals>,
+}
+
+impl RejectionLog {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store, counts: Arc::default() }
+    }
+
     /// Counts a failure for the audit log if access was denied or a device was rejected. The API reports every
     /// failed request here.
-    pub async fn note_failure(&self, request: FailedRequest<'_>, error: &Error) {
+    pub async fn report(&self, request: FailedRequest<'_>, error: &Error) {
         let FailedRequest { source, caller, asked, is_device, formation } = request;
         let is_refusal = match error.kind {
             Kind::Internal | Kind::Unavailable | Kind::NoSpace | Kind::UnknownOutcome => false,
@@ -115,19 +129,74 @@ impl Service {
             return;
         }
         let target = match formation {
-            Some((org, app)) => self.refusal_target(asked, org, app).await,
+            Some((org, app)) => self.target(asked, org, app).await,
             None => asked,
         };
-        self.refusals.count(source, caller, target, error.code.to_string());
+        self.counts.count(source, caller, target, error.code.to_string());
     }
 
     /// Returns the audit target for a rejected device request: the operation and the formation. An unknown
     /// formation is omitted, so that a device can't inject text into the audit log.
-    async fn refusal_target(&self, asked: String, org: &str, app: &str) -> String {
+    async fn target(&self, asked: String, org: &str, app: &str) -> String {
         let Ok(place) = FormationRef::parse(org, app) else { return asked };
-        match self.read_here().await {
+        match self.store.read_local().await {
             Ok(snapshot) if place.formation(&snapshot).is_ok() => format!("{asked} {org}/{app}"),
             _ => asked,
+        }
+    }
+
+    /// Returns the counters for rejected requests that have no audit entry of their own.
+    pub fn counts(&self) -> &Refusals {
+        &self.counts
+    }
+
+    /// Writes up to 256 rejection records to the audit log. Idempotent for the same `batch`.
+    ///
+    /// # Errors
+    /// The errors common to all writes.
+    pub async fn write(&self, batch: &str, refusals: Vec<RefusalRecord>) -> Result<(), Error> {
+        self.store.propose_once(batch, Command::RecordRefusals(RecordRefusals { refusals })).await
+    }
+
+    /// Flushes rejections to the audit log once a minute, and once more when the node drains.
+    pub async fn run(self, shutdown: CancellationToken) {
+        let mut batch = None;
+        while !shutdown.is_cancelled() {
+            tokio::select! {
+                () = tokio::time::sleep(WINDOW) => self.flush(&mut batch).await,
+                () = shutdown.cancelled() => {}
+            }
+        }
+        if tokio::time::timeout(LAST_WRITE_TIMEOUT, self.flush(&mut batch)).await.is_err() {
+            tracing::warn!("timed out writing the remaining rejected requests to the audit log");
+        }
+    }
+
+    /// Writes the pending batch, or a new batch of the current counts if none is pending. After a transient
+    /// failure, the batch is kept for the next call.
+    async fn flush(&self, batch: &mut Option<Batch>) {
+        if batch.is_none() {
+            let refusals = self.counts.take();
+            if refusals.is_empty() {
+                return;
+            }
+            *batch = Some(Batch { name: ulid::Ulid::generate().to_string(), refusals });
+        }
+        let Some(Batch { name, refusals }) = batch else { return };
+        match self.write(name, refusals.clone()).await {
+            Ok(()) => *batch = None,
+            Err(error)
+                if matches!(
+                    error.kind,
+                    Kind::Unavailable | Kind::UnknownOutcome | Kind::TooMany
+                ) =>
+            {
+                tracing::warn!(%error, "failed to write rejected requests to the audit log; will retry");
+            }
+            Err(error) => {
+                tracing::error!(%error, "failed to write rejected requests to the audit log; dropping them");
+                *batch = None;
+            }
         }
     }
 }
@@ -136,45 +205,6 @@ impl Service {
 struct Batch {
     name: String,
     refusals: Vec<RefusalRecord>,
-}
-
-/// Flushes rejections to the audit log once a minute, and once more when the node drains.
-pub async fn record(service: Service, shutdown: CancellationToken) {
-    let mut batch = None;
-    while !shutdown.is_cancelled() {
-        tokio::select! {
-            () = tokio::time::sleep(WINDOW) => write(&service, &mut batch).await,
-            () = shutdown.cancelled() => {}
-        }
-    }
-    if tokio::time::timeout(LAST_WRITE_TIMEOUT, write(&service, &mut batch)).await.is_err() {
-        tracing::warn!("timed out writing the remaining rejected requests to the audit log");
-    }
-}
-
-/// Writes the pending batch, or a new batch of the current counts if none is pending. After a transient
-/// failure, the batch is kept for the next call.
-async fn write(service: &Service, batch: &mut Option<Batch>) {
-    if batch.is_none() {
-        let refusals = service.refusals.take();
-        if refusals.is_empty() {
-            return;
-        }
-        *batch = Some(Batch { name: ulid::Ulid::generate().to_string(), refusals });
-    }
-    let Some(Batch { name, refusals }) = batch else { return };
-    match service.record_refusals(name, refusals.clone()).await {
-        Ok(()) => *batch = None,
-        Err(error)
-            if matches!(error.kind, Kind::Unavailable | Kind::UnknownOutcome | Kind::TooMany) =>
-        {
-            tracing::warn!(%error, "failed to write rejected requests to the audit log; will retry");
-        }
-        Err(error) => {
-            tracing::error!(%error, "failed to write rejected requests to the audit log; dropping them");
-            *batch = None;
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Previews what a deletion would remove. A preview requires permission to delete, and changes nothing.
 
-pub use peat_gateway_api_types::Removal;
+pub use peat_gateway_api_types::DeletionPreview as Removal;
 use peat_gateway_state::ids::SinkId;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{Formation, Sink};
@@ -8,8 +8,9 @@ use peat_gateway_state::{Reader, query};
 
 use super::access::{Operation, Resource, authorize};
 use super::disconnections::{self, AffectedDevice};
+use super::store::Store;
 use super::usage::EnrollmentCounts;
-use super::{Call, Error, Kind, Reply, Service, app_id, org_id};
+use super::{Call, Error, Kind, Reply, app_id, org_id};
 
 /// The part of an organization that would be deleted.
 #[derive(Clone, Debug)]
@@ -22,12 +23,22 @@ pub enum Part {
     Sink(String),
 }
 
-impl Service {
+/// Previews deletions.
+#[derive(Clone)]
+pub struct Deletions {
+    store: Store,
+}
+
+impl Deletions {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Counts the resources that a deletion would remove.
     ///
     /// # Errors
     /// `not_found` and `precondition_failed`, in the same cases as the deletion itself.
-    pub async fn removal(
+    pub async fn preview(
         &self,
         call: &Call,
         org: &str,
@@ -41,36 +52,38 @@ impl Service {
         };
         authorize(&call.caller, operation, resource)?;
         let org = org_id(org)?;
-        self.read_at_length(call, move |reader, _| {
-            let (revision, formations, sinks) = match part {
-                Part::Whole => {
-                    let found = query::organization(reader, &org)?
-                        .ok_or_else(|| Error::not_found("organization", org.as_str()))?;
-                    let formations = query::formations(reader, &org, None, usize::MAX)?;
-                    (found.revision, formations, query::sinks(reader, &org, None, usize::MAX)?)
+        self.store
+            .read_blocking(call, move |reader, _| {
+                let (revision, formations, sinks) = match part {
+                    Part::Whole => {
+                        let found = query::organization(reader, &org)?
+                            .ok_or_else(|| Error::not_found("organization", org.as_str()))?;
+                        let formations = query::formations(reader, &org, None, usize::MAX)?;
+                        (found.revision, formations, query::sinks(reader, &org, None, usize::MAX)?)
+                    }
+                    Part::Formation(app) => {
+                        let found = query::formation(reader, &org, &app_id(&app)?)?
+                            .ok_or_else(|| Error::not_found("formation", &app))?;
+                        (found.revision, vec![found], Vec::new())
+                    }
+                    Part::Sink(sink) => {
+                        let found = query::sink(reader, &org, &SinkId::from_trusted(&sink))?
+                            .ok_or_else(|| Error::not_found("sink", &sink))?;
+                        (found.revision, Vec::new(), vec![found])
+                    }
+                };
+                if let Some(expected) = expected_revision.filter(|expected| *expected != revision) {
+                    let detail =
+                        format!("the revision is {revision}, not {expected}; read it again");
+                    return Err(Error::new(
+                        Kind::PreconditionFailed,
+                        code::PRECONDITION_FAILED,
+                        detail,
+                    ));
                 }
-                Part::Formation(app) => {
-                    let found = query::formation(reader, &org, &app_id(&app)?)?
-                        .ok_or_else(|| Error::not_found("formation", &app))?;
-                    (found.revision, vec![found], Vec::new())
-                }
-                Part::Sink(sink) => {
-                    let found = query::sink(reader, &org, &SinkId::from_trusted(&sink))?
-                        .ok_or_else(|| Error::not_found("sink", &sink))?;
-                    (found.revision, Vec::new(), vec![found])
-                }
-            };
-            if let Some(expected) = expected_revision.filter(|expected| *expected != revision) {
-                let detail = format!("the revision is {revision}, not {expected}; read it again");
-                return Err(Error::new(
-                    Kind::PreconditionFailed,
-                    code::PRECONDITION_FAILED,
-                    detail,
-                ));
-            }
-            count(reader, &formations, &sinks)
-        })
-        .await
+                count(reader, &formations, &sinks)
+            })
+            .await
     }
 }
 

@@ -10,7 +10,9 @@ use peat_gateway_state::record::{ClusterOrigin, EnrollmentPolicy};
 use peat_gateway_state::{Command, query};
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Reply, Service, Snapshot};
+use super::store::Store;
+use super::upgrade::Upgrades;
+use super::{Call, Error, Reply, Snapshot};
 
 /// Maximum number of formations listed by name.
 const NAMED_MAX: usize = 10;
@@ -25,14 +27,25 @@ pub struct Restored {
     pub unknown: Vec<String>,
 }
 
-impl Service {
+/// Inspects and releases a restored cluster.
+#[derive(Clone)]
+pub struct Restore {
+    store: Store,
+    upgrades: Upgrades,
+}
+
+impl Restore {
+    pub(crate) fn new(store: Store, upgrades: Upgrades) -> Self {
+        Self { store, upgrades }
+    }
+
     /// Returns the origin of a restored cluster; `None` for any other cluster.
     ///
     /// # Errors
     /// The state can't be read.
-    pub async fn restored(&self, call: &Call) -> Result<Option<Restored>, Error> {
+    pub async fn get(&self, call: &Call) -> Result<Option<Restored>, Error> {
         authorize(&call.caller, Operation::ReadCluster, Resource::Platform)?;
-        let snapshot = self.read_here().await?;
+        let snapshot = self.store.read_local().await?;
         let Some(origin) = query::origin(snapshot.reader())? else { return Ok(None) };
         let unknown = match origin.is_held {
             Some(true) => unknown(&snapshot)?,
@@ -45,14 +58,14 @@ impl Service {
     ///
     /// # Errors
     /// `upgrade_held_back` if a member's build is too old to support the release.
-    pub async fn release_restored(&self, call: &Call) -> Result<Reply<()>, Error> {
+    pub async fn release(&self, call: &Call) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ReleaseCluster, Resource::Platform)?;
-        if self.cluster_version() < RELEASE_FROM {
+        if self.store.cluster_version() < RELEASE_FROM {
             // The backup may be of an older cluster, whose nodes are not part of this one.
-            self.finish_upgrade(call, Vec::new()).await?;
+            self.upgrades.finish(call, Vec::new()).await?;
         }
         let release = UpdateSettings { releases_restored: Some(true), ..UpdateSettings::default() };
-        let reply = self.propose(call, Command::UpdateSettings(release)).await?;
+        let reply = self.store.propose(call, Command::UpdateSettings(release)).await?;
         Ok(reply.map(drop))
     }
 }

@@ -338,7 +338,7 @@ mod tests {
         cluster.lead(Command::ReportKeys(ReportKeys { node, keys }));
         let service = Service::over(cluster.clone(), keyring.clone(), Settings::default());
         let quotas = QuotaChanges { max_formations: Some(SECRETS), ..QuotaChanges::default() };
-        service.create_organization(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
+        service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
         for number in 0..SECRETS {
             let new = NewFormation {
                 app_id: format!("f{number}"),
@@ -346,9 +346,9 @@ mod tests {
                 static_peers: Vec::new(),
                 enrollment: None,
             };
-            service.create_formation(&call(), "acme", new).await.unwrap();
+            service.formations.create(&call(), "acme", new).await.unwrap();
         }
-        service.rotate_keys(&call(), SECRETS_PER_SECOND).await.unwrap();
+        service.keys.rotate(&call(), SECRETS_PER_SECOND).await.unwrap();
         RecordingLeader { cluster, keyring, commits: Mutex::default() }
     }
 

@@ -15,7 +15,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::access::{Caller, Operation, Resource};
 use super::reach::Reach;
-use super::{Call, Error, Reply, Service};
+use super::store::Store;
+use super::{Call, Error, Reply};
 
 /// Maximum number of search results.
 const HITS_MAX: usize = 20;
@@ -26,41 +27,52 @@ const KEY_DIGITS_MIN: usize = 8;
 /// The characters that are percent-encoded in a path segment.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-impl Service {
+/// Finds resources of any kind by ID, name or key.
+#[derive(Clone)]
+pub struct ResourceSearch {
+    store: Store,
+}
+
+impl ResourceSearch {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Returns up to 20 resources whose ID, name or key starts with `text`. An empty query matches nothing.
     ///
     /// # Errors
     /// The state can't be read with the requested consistency.
-    pub async fn search(&self, call: &Call, text: &str) -> Result<Reply<Vec<SearchHit>>, Error> {
+    pub async fn find(&self, call: &Call, text: &str) -> Result<Reply<Vec<SearchHit>>, Error> {
         let text = text.trim().to_owned();
-        let members = self.cluster.named_members();
-        self.read_at_length(call, move |reader, caller| {
-            if text.is_empty() {
-                return Ok(Vec::new());
-            }
-            let mut search =
-                Search { reader, caller, lowered: text.to_lowercase(), text, hits: Vec::new() };
-            for (id, name) in members {
-                search.offer(
-                    HitKind::Member,
-                    Resource::Platform,
-                    &[&name, &id.to_string()],
-                    &format!("/cluster/members/{id}"),
-                );
-            }
-            search.organizations(&beginning(&[], search.text.as_bytes()))?;
-            for range in Reach::default().ranges(caller) {
-                search.organizations(&range)?;
-                search.sinks(&range)?;
-            }
-            for formation in
-                Reach::default().formations(reader, caller, Operation::ReadFormation)?
-            {
-                search.formation(&formation)?;
-            }
-            Ok(search.hits)
-        })
-        .await
+        let members = self.store.named_members();
+        self.store
+            .read_blocking(call, move |reader, caller| {
+                if text.is_empty() {
+                    return Ok(Vec::new());
+                }
+                let mut search =
+                    Search { reader, caller, lowered: text.to_lowercase(), text, hits: Vec::new() };
+                for (id, name) in members {
+                    search.offer(
+                        HitKind::Member,
+                        Resource::Platform,
+                        &[&name, &id.to_string()],
+                        &format!("/cluster/members/{id}"),
+                    );
+                }
+                search.organizations(&beginning(&[], search.text.as_bytes()))?;
+                for range in Reach::default().ranges(caller) {
+                    search.organizations(&range)?;
+                    search.sinks(&range)?;
+                }
+                for formation in
+                    Reach::default().formations(reader, caller, Operation::ReadFormation)?
+                {
+                    search.formation(&formation)?;
+                }
+                Ok(search.hits)
+            })
+            .await
     }
 }
 

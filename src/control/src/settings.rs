@@ -5,30 +5,41 @@ use peat_gateway_state::record::ClusterSettings;
 use peat_gateway_state::{Command, query};
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Kind, Reply, Service, Snapshot};
+use super::store::Store;
+use super::{Call, Error, Kind, Reply, Snapshot};
 
-impl Service {
+/// Reads and updates the cluster settings.
+#[derive(Clone)]
+pub struct ReplicatedSettings {
+    store: Store,
+}
+
+impl ReplicatedSettings {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Returns the cluster's settings.
     ///
     /// # Errors
     /// `not_initialized` until the first leader has written them.
-    pub async fn settings(&self, call: &Call) -> Result<Reply<ClusterSettings>, Error> {
+    pub async fn get(&self, call: &Call) -> Result<Reply<ClusterSettings>, Error> {
         authorize(&call.caller, Operation::ReadSettings, Resource::Platform)?;
-        stored(&self.read(call).await?)
+        stored(&self.store.read(call).await?)
     }
 
     /// Updates the specified settings and returns all settings.
     ///
     /// # Errors
     /// `invalid_settings`.
-    pub async fn update_settings(
+    pub async fn update(
         &self,
         call: &Call,
         changes: UpdateSettings,
     ) -> Result<Reply<ClusterSettings>, Error> {
         authorize(&call.caller, Operation::UpdateSettings, Resource::Platform)?;
-        let done = self.propose(call, Command::UpdateSettings(changes)).await?;
-        stored(&self.read_newest(done.index).await?)
+        let done = self.store.propose(call, Command::UpdateSettings(changes)).await?;
+        stored(&self.store.read_linearizable(done.index).await?)
     }
 }
 

@@ -1,22 +1,36 @@
 //! Exports the whole state as one snapshot.
 
+use std::sync::Arc;
+
 use peat_gateway_state::command::RefusalRecord;
 
 use super::access::{Operation, Resource, authorize};
 use super::cluster::SnapshotSource;
-use super::{Call, Error, READ_TIMEOUT, Reply, Service};
+use super::refusals::RejectionLog;
+use super::{Call, Cluster, Error, READ_TIMEOUT, Reply};
 
 /// The target that the audit log records for a snapshot.
 const ASKED: &str = "GET /cluster/snapshot";
 /// The result that the audit log records instead of a rejection code.
 const DONE: &str = "done";
 
-impl Service {
+/// Exports snapshots of the whole state.
+#[derive(Clone)]
+pub struct Snapshots {
+    cluster: Arc<dyn Cluster>,
+    rejections: RejectionLog,
+}
+
+impl Snapshots {
+    pub(crate) fn new(cluster: Arc<dyn Cluster>, rejections: RejectionLog) -> Self {
+        Self { cluster, rejections }
+    }
+
     /// Returns a snapshot of this node's state with the requested consistency, ready to be written.
     ///
     /// # Errors
     /// The caller isn't allowed to save snapshots, or the read can't be served.
-    pub async fn save_snapshot(&self, call: &Call) -> Result<Reply<SnapshotSource>, Error> {
+    pub async fn export(&self, call: &Call) -> Result<Reply<SnapshotSource>, Error> {
         authorize(&call.caller, Operation::SaveSnapshot, Resource::Platform)?;
         let source = self.cluster.snapshot(call.consistency, READ_TIMEOUT).await?;
         // A snapshot exposes the whole state, so the read is always logged.
@@ -27,27 +41,27 @@ impl Service {
             index = source.index,
             "exporting a snapshot of the full state"
         );
-        self.audit_snapshot(call, ASKED).await;
+        audit_snapshot(&self.rejections, call, ASKED).await;
         let index = source.index;
         Ok(Reply { value: source, index })
     }
+}
 
-    /// Records in the cluster's audit log who exported the state. Reuses the command for rejected requests,
-    /// because nodes of every version support it.
-    pub(super) async fn audit_snapshot(&self, call: &Call, asked: &str) {
-        let taken = RefusalRecord {
-            org_id: None,
-            actor: call.actor(),
-            target: asked.to_owned(),
-            code: DONE.to_owned(),
-            count: 1,
-        };
-        let batch = ulid::Ulid::generate().to_string();
-        if let Err(error) = self.record_refusals(&batch, vec![taken]).await {
-            // Snapshots matter most when there is no quorum or the disk is full, so defer the audit entry
-            // instead of failing.
-            tracing::warn!(%error, "failed to audit the snapshot export; deferring the audit entry");
-            self.refusals.count(&call.source, &call.caller, asked.to_owned(), DONE.to_owned());
-        }
+/// Records in the cluster's audit log who exported the state. Reuses the command for rejected requests,
+/// because nodes of every version support it.
+pub(super) async fn audit_snapshot(rejections: &RejectionLog, call: &Call, asked: &str) {
+    let taken = RefusalRecord {
+        org_id: None,
+        actor: call.actor(),
+        target: asked.to_owned(),
+        code: DONE.to_owned(),
+        count: 1,
+    };
+    let batch = ulid::Ulid::generate().to_string();
+    if let Err(error) = rejections.write(&batch, vec![taken]).await {
+        // Snapshots matter most when there is no quorum or the disk is full, so defer the audit entry
+        // instead of failing.
+        tracing::warn!(%error, "failed to audit the snapshot export; deferring the audit entry");
+        rejections.counts().count(&call.source, &call.caller, asked.to_owned(), DONE.to_owned());
     }
 }

@@ -1,12 +1,14 @@
 //! The current status of the cluster and of this node.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::{MembershipView, NodeHealth, NodeStatus, Upgrade};
 use peat_gateway_state::ids::NodeId;
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Reply, Service};
+use super::store::Store;
+use super::{Call, Cluster, Error, Reply};
 
 /// Timeout for members to respond. A member that doesn't is reported as down.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,12 +30,23 @@ pub struct ClusterStatus {
     pub membership: MembershipView,
 }
 
-impl Service {
+/// Reports the status of the cluster and of this node.
+#[derive(Clone)]
+pub struct Status {
+    store: Store,
+    cluster: Arc<dyn Cluster>,
+}
+
+impl Status {
+    pub(crate) fn new(store: Store, cluster: Arc<dyn Cluster>) -> Self {
+        Self { store, cluster }
+    }
+
     /// Queries all members for their status.
     ///
     /// # Errors
     /// The caller isn't allowed to read the cluster status.
-    pub async fn cluster_status(&self, call: &Call) -> Result<Reply<ClusterStatus>, Error> {
+    pub async fn cluster(&self, call: &Call) -> Result<Reply<ClusterStatus>, Error> {
         authorize(&call.caller, Operation::ReadCluster, Resource::Platform)?;
         let nodes = self.cluster.members(MEMBERS_TIMEOUT).await;
         let value = ClusterStatus {
@@ -48,7 +61,7 @@ impl Service {
     }
 
     /// Returns this node's own status without contacting other nodes.
-    pub fn local_status(&self) -> NodeStatus {
+    pub fn local(&self) -> NodeStatus {
         self.cluster.local_status()
     }
 
@@ -59,7 +72,7 @@ impl Service {
 
     /// Returns the last log index that this node has applied.
     pub fn applied_index(&self) -> u64 {
-        self.cluster.changes().borrow().applied
+        self.store.applied_index()
     }
 
     /// Checks this process's liveness.
@@ -71,7 +84,7 @@ impl Service {
     }
 
     /// Returns the results of this node's disk and data checks.
-    pub fn node_health(&self) -> NodeHealth {
+    pub fn health(&self) -> NodeHealth {
         self.cluster.health()
     }
 
@@ -81,5 +94,10 @@ impl Service {
     /// Describes what the node is still waiting for.
     pub fn ready(&self) -> Result<(), String> {
         self.cluster.ready()
+    }
+
+    /// Returns the cluster ID, once this node belongs to a cluster.
+    pub fn cluster_id(&self) -> Option<[u8; 16]> {
+        self.cluster.cluster_id()
     }
 }

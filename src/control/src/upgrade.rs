@@ -1,27 +1,34 @@
 //! Finishing an upgrade.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_cluster::{RaiseError, Raised};
 use peat_gateway_state::ids::NodeId;
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Kind, Reply, Service};
+use super::{Call, Cluster, Error, Kind, Reply};
 
 /// Timeout for raising the version, which includes querying the members and proposing a command.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Service {
+/// Raises the cluster version.
+#[derive(Clone)]
+pub struct Upgrades {
+    cluster: Arc<dyn Cluster>,
+}
+
+impl Upgrades {
+    pub(crate) fn new(cluster: Arc<dyn Cluster>) -> Self {
+        Self { cluster }
+    }
+
     /// Raises the cluster's version to the newest that every member supports. Members in `without`
     /// are ignored while they are down.
     ///
     /// # Errors
     /// `upgrade_held_back`, listing the members that don't support the version or don't respond.
-    pub async fn finish_upgrade(
-        &self,
-        call: &Call,
-        without: Vec<NodeId>,
-    ) -> Result<Reply<Raised>, Error> {
+    pub async fn finish(&self, call: &Call, without: Vec<NodeId>) -> Result<Reply<Raised>, Error> {
         authorize(&call.caller, Operation::FinishUpgrade, Resource::Platform)?;
         let raised = self.cluster.raise_version(call.actor(), without, RAISE_TIMEOUT).await;
         let value = raised.map_err(|error| {

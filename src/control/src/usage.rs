@@ -8,9 +8,20 @@ use peat_gateway_state::{Reader, Space, keys, query};
 
 use super::access::{Operation, Resource, authorize};
 use super::presence::Links;
-use super::{Call, Error, Reply, Service, org_id};
+use super::store::Store;
+use super::{Call, Error, Reply, org_id};
 
-impl Service {
+/// Reports how much of its quotas an organization uses.
+#[derive(Clone)]
+pub struct Quotas {
+    store: Store,
+}
+
+impl Quotas {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Returns an organization's usage of each quota.
     ///
     /// # Errors
@@ -18,38 +29,39 @@ impl Service {
     pub async fn usage(&self, call: &Call, org: &str) -> Result<Reply<Usage>, Error> {
         authorize(&call.caller, Operation::ReadOrganization, Resource::Organization(org))?;
         let org = org_id(org)?;
-        self.read_at_length(call, move |reader, caller| {
-            let found = query::organization(reader, &org)?;
-            let quotas =
-                found.ok_or_else(|| Error::not_found("organization", org.as_str()))?.quotas;
-            let counters = query::counters(reader, &org)?;
-            let first_minute = (unix_ms() / 60_000).saturating_sub(60);
-            let minutes = query::enrollment_window(reader, &org)?.minutes.into_iter();
-            let enrollments = minutes
-                .filter(|past| past.minute >= first_minute)
-                .map(|past| u64::from(past.enrollments));
-            let mut formations = query::formations(reader, &org, None, usize::MAX)?;
-            formations.retain(|one| {
-                caller.may(
-                    Operation::ReadFormation,
-                    Resource::Formation(org.as_str(), one.app_id.as_str()),
-                )
-            });
-            Ok(Usage {
-                formations: quota(counters.formations, quotas.max_formations),
-                sinks: quota(counters.sinks, quotas.max_cdc_sinks),
-                enrollments_last_hour: quota(
-                    enrollments.sum::<u64>(),
-                    quotas.max_enrollments_per_hour,
-                ),
-                journal_bytes: quota(counters.journal_bytes, quotas.max_journal_bytes),
-                by_formation: formations
-                    .iter()
-                    .map(|one| of_formation(reader, one, &quotas))
-                    .collect::<Result<_, _>>()?,
+        self.store
+            .read_blocking(call, move |reader, caller| {
+                let found = query::organization(reader, &org)?;
+                let quotas =
+                    found.ok_or_else(|| Error::not_found("organization", org.as_str()))?.quotas;
+                let counters = query::counters(reader, &org)?;
+                let first_minute = (unix_ms() / 60_000).saturating_sub(60);
+                let minutes = query::enrollment_window(reader, &org)?.minutes.into_iter();
+                let enrollments = minutes
+                    .filter(|past| past.minute >= first_minute)
+                    .map(|past| u64::from(past.enrollments));
+                let mut formations = query::formations(reader, &org, None, usize::MAX)?;
+                formations.retain(|one| {
+                    caller.may(
+                        Operation::ReadFormation,
+                        Resource::Formation(org.as_str(), one.app_id.as_str()),
+                    )
+                });
+                Ok(Usage {
+                    formations: quota(counters.formations, quotas.max_formations),
+                    sinks: quota(counters.sinks, quotas.max_cdc_sinks),
+                    enrollments_last_hour: quota(
+                        enrollments.sum::<u64>(),
+                        quotas.max_enrollments_per_hour,
+                    ),
+                    journal_bytes: quota(counters.journal_bytes, quotas.max_journal_bytes),
+                    by_formation: formations
+                        .iter()
+                        .map(|one| of_formation(reader, one, &quotas))
+                        .collect::<Result<_, _>>()?,
+                })
             })
-        })
-        .await
+            .await
     }
 }
 

@@ -1,5 +1,6 @@
 //! Node-local status, collected from all members by the node that receives the request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use peat_gateway_api_types::Vitals;
@@ -8,7 +9,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Kind, Reply, Service};
+use super::refusals::RejectionLog;
+use super::snapshot::audit_snapshot;
+use super::store::Store;
+use super::{Call, Cluster, Error, Kind, Reply};
 use crate::backup::BackupStatus;
 
 /// Timeout for a member to respond. A member that times out is listed with that error.
@@ -31,7 +35,19 @@ pub enum Question {
 /// One response per member.
 pub type Survey<T> = Reply<Vec<MemberAnswer<T>>>;
 
-impl Service {
+/// Queries every member for its vitals and backups.
+#[derive(Clone)]
+pub struct Nodes {
+    store: Store,
+    cluster: Arc<dyn Cluster>,
+    rejections: RejectionLog,
+}
+
+impl Nodes {
+    pub(crate) fn new(store: Store, cluster: Arc<dyn Cluster>, rejections: RejectionLog) -> Self {
+        Self { store, cluster, rejections }
+    }
+
     /// Returns each member's vitals.
     ///
     /// # Errors
@@ -52,14 +68,14 @@ impl Service {
     ///
     /// # Errors
     /// `backups_not_configured` if no responding member has a backup directory.
-    pub async fn back_up_now(&self, call: &Call) -> Result<Survey<Option<BackupStatus>>, Error> {
+    pub async fn start_backup(&self, call: &Call) -> Result<Survey<Option<BackupStatus>>, Error> {
         let reply = self.survey(call, Operation::SaveSnapshot, Question::BackUpNow).await?;
         if !reply.value.iter().any(|member| matches!(member.answer, Ok(Some(_)))) {
             let detail = "no responding node is configured to save backups: set PEAT_BACKUP_DIR, or download one with `peat-gateway snapshot save`";
             return Err(Error::new(Kind::Conflict, "backups_not_configured", detail));
         }
         // A new backup evicts the oldest one, so the audit log must record who requested it.
-        self.audit_snapshot(call, "POST /cluster/backups").await;
+        audit_snapshot(&self.rejections, call, "POST /cluster/backups").await;
         Ok(reply)
     }
 
@@ -70,11 +86,11 @@ impl Service {
         question: Question,
     ) -> Result<Survey<T>, Error> {
         authorize(&call.caller, operation, Resource::Platform)?;
-        self.ask_members(question).await
+        self.query_all(question).await
     }
 
     /// Queries all members and returns their responses, sorted by member name.
-    pub(super) async fn ask_members<T: DeserializeOwned>(
+    pub(super) async fn query_all<T: DeserializeOwned>(
         &self,
         question: Question,
     ) -> Result<Survey<T>, Error> {
@@ -88,6 +104,6 @@ impl Service {
         let value = members.into_iter().map(|MemberAnswer { node_id, name, answer }| {
             MemberAnswer { node_id, name, answer: answer.and_then(read) }
         });
-        Ok(Reply { value: value.collect(), index: self.applied_index() })
+        Ok(Reply { value: value.collect(), index: self.store.applied_index() })
     }
 }

@@ -42,8 +42,7 @@ pub struct FormationInbox {
 /// Whether the rule matches the claims, or why it doesn't.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[schema(as = RuleVerdict)]
-pub enum Verdict {
+pub enum RuleVerdict {
     /// The claims satisfy the condition.
     Matches,
     /// The claims don't satisfy the condition.

@@ -5,8 +5,7 @@ use utoipa::ToSchema;
 
 /// What a deletion would remove.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[schema(as = DeletionPreview)]
-pub struct Removal {
+pub struct DeletionPreview {
     /// The number of formations that would be deleted, each with its root of trust.
     pub formations: u64,
     /// The number of valid certificates that would be deleted.

@@ -11,7 +11,8 @@ use peat_gateway_state::{Outcome, query};
 use super::listing::changeable;
 use super::roles::authorize_grant;
 use super::{Listing, Purpose, Secret};
-use crate::{Call, Error, Page, Reply, Service, unexpected};
+use crate::store::Store;
+use crate::{Call, Error, Page, Reply, unexpected};
 
 const DAY_MS: u64 = 86_400_000;
 /// Allowed lifetimes of a secret, in ms.
@@ -39,12 +40,22 @@ pub struct NewApiToken {
 /// A token and its new secret. The response to a retry has no secret, because only the hash is stored.
 pub type MadeApiToken = (ApiToken, Option<Secret>);
 
-impl Service {
+/// Manages API tokens.
+#[derive(Clone)]
+pub struct ApiTokens {
+    store: Store,
+}
+
+impl ApiTokens {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Creates an API token.
     ///
     /// # Errors
     /// `invalid_grant`, `invalid_networks`, `invalid_validity`, `already_exists`, `quota_exceeded`.
-    pub async fn create_api_token(
+    pub async fn create(
         &self,
         call: &Call,
         new: NewApiToken,
@@ -63,7 +74,7 @@ impl Service {
             secret_hash: secret.hash(),
             valid_for_ms: validity(new.valid_for_ms)?,
         };
-        made(self.propose(call, ChangeAccess::CreateApiToken(command).into()).await?, secret)
+        made(self.store.propose(call, ChangeAccess::CreateApiToken(command).into()).await?, secret)
     }
 
     /// Rotates a token's secret. The old secret remains valid for `overlap_ms`, so that clients can switch
@@ -71,7 +82,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_validity`.
-    pub async fn rotate_api_token(
+    pub async fn rotate(
         &self,
         call: &Call,
         token: &str,
@@ -80,7 +91,7 @@ impl Service {
         overlap_ms: Option<u64>,
     ) -> Result<Reply<MadeApiToken>, Error> {
         let id = changeable::<ApiToken>(call, token)?;
-        let present = query::scoped::<ApiToken>(self.read(call).await?.reader(), &id)?;
+        let present = query::scoped::<ApiToken>(self.store.read(call).await?.reader(), &id)?;
         authorize_grant(call, &present.ok_or_else(|| Error::not_found("API token", token))?.grant)?;
         let secret = Secret::random(Purpose::ApiToken, id.clone())?;
         let command = RotateApiToken {
@@ -90,28 +101,28 @@ impl Service {
             valid_for_ms: validity(valid_for_ms)?,
             overlap_ms: overlap_ms.unwrap_or(OVERLAP_MS_DEFAULT),
         };
-        made(self.propose(call, ChangeAccess::RotateApiToken(command).into()).await?, secret)
+        made(self.store.propose(call, ChangeAccess::RotateApiToken(command).into()).await?, secret)
     }
 
     /// Deletes a token and revokes the sessions that were opened with it.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn delete_api_token(&self, call: &Call, token: &str) -> Result<Reply<()>, Error> {
+    pub async fn delete(&self, call: &Call, token: &str) -> Result<Reply<()>, Error> {
         let id = changeable::<ApiToken>(call, token)?;
-        Ok(self.propose(call, ChangeAccess::DeleteApiToken(id).into()).await?.map(drop))
+        Ok(self.store.propose(call, ChangeAccess::DeleteApiToken(id).into()).await?.map(drop))
     }
 
     /// Returns a page of API tokens, including expired ones.
     ///
     /// # Errors
     /// `not_found` for an unknown organization.
-    pub async fn api_tokens(
+    pub async fn list(
         &self,
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<ApiToken>>, Error> {
-        self.list(call, listing, |_| true).await
+        self.store.page_of_scoped(call, listing, |_| true).await
     }
 }
 

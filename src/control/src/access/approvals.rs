@@ -8,11 +8,20 @@ use peat_gateway_state::record::{Approval, GuardedAct};
 use peat_gateway_state::{Outcome, query};
 
 use super::{Caller, Operation, Resource, SignedIn, authorize};
-use crate::{
-    Call, Error, Kind, Reply, Service, Snapshot, existing_organization, org_id, unexpected,
-};
+use crate::store::Store;
+use crate::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id, unexpected};
 
-impl Service {
+/// Manages the two-person rule and its approvals.
+#[derive(Clone)]
+pub struct Approvals {
+    store: Store,
+}
+
+impl Approvals {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Returns whether an organization requires a second person's approval for dangerous actions.
     ///
     /// # Errors
@@ -37,7 +46,7 @@ impl Service {
     ) -> Result<Reply<bool>, Error> {
         authorize(&call.caller, Operation::ChangeAccess, Resource::Organization(org))?;
         let change = ChangeAccess::SetTwoPersonRule { org_id: org_id(org)?, enabled };
-        Ok(self.propose(call, change.into()).await?.map(|_| enabled))
+        Ok(self.store.propose(call, change.into()).await?.map(|_| enabled))
     }
 
     /// Lists the open approvals, oldest first. A caller without permission to read access records sees only
@@ -45,7 +54,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn approvals(&self, call: &Call, org: &str) -> Result<Reply<Vec<Approval>>, Error> {
+    pub async fn list(&self, call: &Call, org: &str) -> Result<Reply<Vec<Approval>>, Error> {
         let snapshot = self.read_as_member(call, org).await?;
         let sees_all = call.caller.may(Operation::ReadAccess, Resource::Organization(org));
         let mut value = query::owned_by::<Approval>(snapshot.reader(), Some(&org_id(org)?))?;
@@ -60,7 +69,7 @@ impl Service {
     ///
     /// # Errors
     /// `person_needed`, `invalid_reason`, `formation_not_found`, `quota_exceeded`.
-    pub async fn request_approval(
+    pub async fn request(
         &self,
         call: &Call,
         org: &str,
@@ -69,46 +78,46 @@ impl Service {
     ) -> Result<Reply<Approval>, Error> {
         authorize_act(&call.caller, org, &act)?;
         let id = ScopedId { org: Some(org_id(org)?), id: ulid::Ulid::generate().to_string() };
-        self.propose_in_person(call, ChangeAccess::RequestApproval { id, act, reason }).await
+        self.propose_as_person(call, ChangeAccess::RequestApproval { id, act, reason }).await
     }
 
     /// Approves another person's request. The caller's own roles must allow the action.
     ///
     /// # Errors
     /// `not_found`, `person_needed`, `own_request`.
-    pub async fn approve_act(
+    pub async fn approve(
         &self,
         call: &Call,
         org: &str,
         approval: &str,
     ) -> Result<Reply<Approval>, Error> {
-        let id = self.decidable(call, org, approval).await?;
-        self.propose_in_person(call, ChangeAccess::Approve(id)).await
+        let id = self.authorize_decision(call, org, approval).await?;
+        self.propose_as_person(call, ChangeAccess::Approve(id)).await
     }
 
     /// Withdraws or denies a request.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn delete_approval(
-        &self,
-        call: &Call,
-        org: &str,
-        approval: &str,
-    ) -> Result<Reply<()>, Error> {
-        let id = self.decidable(call, org, approval).await?;
-        Ok(self.propose(call, ChangeAccess::DeleteApproval(id).into()).await?.map(drop))
+    pub async fn delete(&self, call: &Call, org: &str, approval: &str) -> Result<Reply<()>, Error> {
+        let id = self.authorize_decision(call, org, approval).await?;
+        Ok(self.store.propose(call, ChangeAccess::DeleteApproval(id).into()).await?.map(drop))
     }
 
     async fn read_as_member(&self, call: &Call, org: &str) -> Result<Snapshot, Error> {
         authorize(&call.caller, Operation::ReadOrganization, Resource::Organization(org))?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         existing_organization(&snapshot, &org_id(org)?)?;
         Ok(snapshot)
     }
 
     /// Returns an approval's ID, if the caller may perform its action.
-    async fn decidable(&self, call: &Call, org: &str, approval: &str) -> Result<ScopedId, Error> {
+    async fn authorize_decision(
+        &self,
+        call: &Call,
+        org: &str,
+        approval: &str,
+    ) -> Result<ScopedId, Error> {
         let snapshot = self.read_as_member(call, org).await?;
         let id = ScopedId { org: Some(org_id(org)?), id: approval.to_owned() };
         let found = query::scoped::<Approval>(snapshot.reader(), &id)?;
@@ -121,7 +130,7 @@ impl Service {
     }
 
     /// Denies API tokens, because one person could create a token and act as both requester and approver.
-    async fn propose_in_person(
+    async fn propose_as_person(
         &self,
         call: &Call,
         change: ChangeAccess,
@@ -135,7 +144,7 @@ impl Service {
                 "only people can request or grant approvals: sign in with your own account";
             return Err(Error::new(Kind::Forbidden, "person_needed", detail));
         }
-        let reply = self.propose(call, change.into()).await?;
+        let reply = self.store.propose(call, change.into()).await?;
         match reply.value {
             Outcome::Approval(approval) => Ok(Reply { value: *approval, index: reply.index }),
             other => Err(unexpected(&other)),

@@ -13,10 +13,10 @@ use peat_gateway_state::record::{
 };
 use peat_gateway_state::{Reader, query};
 
-use super::{Caller, Credential, HeldGrant, Named, Purpose, SignedIn, Tokens};
-use crate::{Error, Kind, READ_TIMEOUT, Service};
+use super::{Authenticator, Caller, Credential, HeldGrant, Named, Purpose, SignedIn, Tokens};
+use crate::{Error, Kind};
 
-impl Service {
+impl Authenticator {
     /// Resolves a credential to a caller, reading with the requested consistency.
     ///
     /// # Errors
@@ -26,15 +26,12 @@ impl Service {
         credential: &Credential,
         consistency: Consistency,
     ) -> Result<Caller, Error> {
-        let found = caller(
-            self.cluster.read(consistency, READ_TIMEOUT).await?.reader(),
-            credential,
-            unix_ms(),
-        );
+        let found =
+            caller(self.store.read_with(consistency).await?.reader(), credential, unix_ms());
         // The credential may have just been created through another node.
         if found.is_err()
             && consistency.stale
-            && let Ok(newest) = self.read_newest(0).await
+            && let Ok(newest) = self.store.read_linearizable(0).await
         {
             return caller(newest.reader(), credential, unix_ms());
         }
@@ -45,9 +42,11 @@ impl Service {
     ///
     /// # Errors
     /// `unauthenticated` once the credential has expired or been revoked.
-    pub async fn refreshed(&self, before: &Caller) -> Result<Caller, Error> {
+    pub async fn refresh(&self, before: &Caller) -> Result<Caller, Error> {
         match before.named() {
-            Some(named) => caller(self.read_here().await?.reader(), &named.credential, unix_ms()),
+            Some(named) => {
+                caller(self.store.read_local().await?.reader(), &named.credential, unix_ms())
+            }
             None => Ok(before.clone()),
         }
     }

@@ -5,7 +5,8 @@ use peat_gateway_state::keys::{self, KeyRange};
 use peat_gateway_state::query::{self, Scoped};
 
 use super::{Operation, Resource, authorize};
-use crate::{Call, Error, Kind, Page, Reply, Service, existing_organization, org_id};
+use crate::store::Store;
+use crate::{Call, Error, Kind, Page, Reply, existing_organization, org_id};
 
 /// Selects a page of access records.
 #[derive(Clone, Debug)]
@@ -18,9 +19,9 @@ pub struct Listing {
     pub limit: usize,
 }
 
-impl Service {
+impl Store {
     /// Returns a page of the records that `keep` accepts, ordered by owner and ID.
-    pub(super) async fn list<T: Scoped>(
+    pub(super) async fn page_of_scoped<T: Scoped>(
         &self,
         call: &Call,
         listing: &Listing,

@@ -20,12 +20,30 @@ mod secret;
 pub mod sessions;
 mod usage;
 
+use std::sync::Arc;
+
 pub use admin_tokens::Tokens;
+pub use approvals::Approvals;
 pub use caller::{
     Caller, Credential, HeldGrant, Named, Resource, SignedIn, authorize, unauthenticated,
 };
 pub use listing::Listing;
 pub use operations::Operation;
 pub use secret::{Purpose, Secret};
-pub(super) use usage::Usage;
+use usage::Usage;
 pub use usage::use_is_due;
+
+use crate::store::Store;
+
+/// Resolves credentials to callers, and records their use.
+#[derive(Clone)]
+pub struct Authenticator {
+    store: Store,
+    usage: Arc<Usage>,
+}
+
+impl Authenticator {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store, usage: Arc::default() }
+    }
+}

@@ -13,7 +13,8 @@ use super::identify::bindings;
 use super::listing::changeable;
 use super::{Listing, Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
-use crate::{Call, Error, Page, Reply, Service, existing_organization, unexpected};
+use crate::store::Store;
+use crate::{Call, Error, Page, Reply, existing_organization, unexpected};
 
 /// An access check: whether a person would be allowed to perform an operation.
 #[derive(Debug)]
@@ -41,26 +42,37 @@ pub struct Verdict {
     pub reason: String,
 }
 
-impl Service {
+/// Manages role bindings and checks access.
+#[derive(Clone)]
+pub struct Roles {
+    store: Store,
+}
+
+impl Roles {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Grants a role to a person or group.
     ///
     /// # Errors
     /// `invalid_grant`, `already_exists`, `quota_exceeded`; `not_found` for an unknown provider.
-    pub async fn grant_role(
+    pub async fn grant(
         &self,
         call: &Call,
         grantee: Grantee,
         grant: Grant,
     ) -> Result<Reply<RoleBinding>, Error> {
         authorize_grant(call, &grant)?;
-        let reply = self.propose(call, ChangeAccess::GrantRole { grantee, grant }.into()).await?;
+        let reply =
+            self.store.propose(call, ChangeAccess::GrantRole { grantee, grant }.into()).await?;
         match reply.value {
             Outcome::RoleBinding(binding) => Ok(Reply { value: *binding, index: reply.index }),
             other => Err(unexpected(&other)),
         }
     }
 
-    /// Returns the binding that [`Service::grant_role`] would create, without storing it.
+    /// Returns the binding that [`Roles::grant`] would create, without storing it.
     ///
     /// # Errors
     /// `invalid_grant`; `not_found` for an unknown provider, organization or formation.
@@ -74,7 +86,7 @@ impl Service {
         grant
             .check(Some(&grantee.provider), &grantee.name)
             .map_err(|why| Error::field(code::INVALID_GRANT, "/role", why))?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         provider(snapshot.reader(), &grantee.provider)?;
         match (grant.org_id.clone(), grant.app_id.clone()) {
             (Some(org), Some(app)) => drop(FormationRef { org, app }.formation(&snapshot)?),
@@ -90,28 +102,32 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn withdraw_role(&self, call: &Call, binding: &str) -> Result<Reply<()>, Error> {
+    pub async fn revoke(&self, call: &Call, binding: &str) -> Result<Reply<()>, Error> {
         let id = changeable::<RoleBinding>(call, binding)?;
-        Ok(self.propose(call, ChangeAccess::WithdrawRole(id).into()).await?.map(drop))
+        Ok(self.store.propose(call, ChangeAccess::WithdrawRole(id).into()).await?.map(drop))
     }
 
     /// Returns a page of role bindings.
     ///
     /// # Errors
     /// `not_found` for an unknown organization.
-    pub async fn role_bindings(
+    pub async fn list(
         &self,
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<RoleBinding>>, Error> {
-        self.list(call, listing, |_| true).await
+        self.store.page_of_scoped(call, listing, |_| true).await
     }
 
     /// Returns whether a person may perform an operation, and why, using the same logic as real requests.
     ///
     /// # Errors
     /// `not_found` for a provider that is unknown or belongs to another organization.
-    pub async fn try_out(&self, call: &Call, question: Question) -> Result<Reply<Verdict>, Error> {
+    pub async fn check_access(
+        &self,
+        call: &Call,
+        question: Question,
+    ) -> Result<Reply<Verdict>, Error> {
         let Question { provider: at, name, groups, operation, org_id, app_id } = question;
         authorize(&call.caller, Operation::ReadAccess, Resource::owner(org_id.as_ref()))?;
         if let Some(org) = &at.org {
@@ -124,7 +140,7 @@ impl Service {
                 format!("specify at most {GROUPS_MAX} groups"),
             ));
         }
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let state = snapshot.reader();
         let is_enabled = provider(state, &at)?.enabled;
         let mut person = Person {

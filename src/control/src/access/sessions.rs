@@ -11,10 +11,22 @@ use peat_gateway_state::{Actor, Envelope, query};
 use zeroize::Zeroizing;
 
 use super::listing::changeable;
-use super::{Caller, Credential, Listing, Purpose, Secret, SignedIn, Tokens};
-use crate::{Call, Error, Kind, Page, Reply, Service};
+use super::{Authenticator, Caller, Credential, Listing, Purpose, Secret, SignedIn, Tokens};
+use crate::store::Store;
+use crate::{Call, Error, Kind, Page, Reply};
 
-impl Service {
+/// Creates, lists and revokes sessions.
+#[derive(Clone)]
+pub struct Sessions {
+    store: Store,
+    authenticator: Authenticator,
+}
+
+impl Sessions {
+    pub(crate) fn new(store: Store, authenticator: Authenticator) -> Self {
+        Self { store, authenticator }
+    }
+
     /// Signs in a person whose credential has been verified, and returns the cookie value. Ignores the caller in
     /// the request context.
     ///
@@ -22,7 +34,7 @@ impl Service {
     ///
     /// # Errors
     /// `proof_used`; `unauthenticated` if the provider is disabled or returned names that can't be stored.
-    pub async fn open_session(
+    pub async fn create(
         &self,
         call: &Call,
         person: Person,
@@ -30,7 +42,7 @@ impl Service {
         provider_session: Option<String>,
     ) -> Result<Reply<Secret>, Error> {
         let credential = Credential::Person { person: person.clone(), until: u64::MAX };
-        let caller = self.identify(&credential, Consistency::default()).await?;
+        let caller = self.authenticator.identify(&credential, Consistency::default()).await?;
         let call = Call { caller, ..call.clone() };
         self.store_session(&call, proof, |_| Holder::Person { person, provider_session }).await
     }
@@ -39,13 +51,9 @@ impl Service {
     ///
     /// # Errors
     /// `token_needed` if the caller presented neither an admin token nor an API token.
-    pub async fn exchange_for_session(
-        &self,
-        call: &Call,
-        token: &str,
-    ) -> Result<Reply<Secret>, Error> {
+    pub async fn exchange_token(&self, call: &Call, token: &str) -> Result<Reply<Secret>, Error> {
         match (&call.caller, call.caller.named().map(|named| &named.credential)) {
-            (Caller::Admin, _) => self.open_admin_session(call, token).await,
+            (Caller::Admin, _) => self.create_for_admin(call, token).await,
             (_, Some(Credential::Secret { secret, .. })) if secret.purpose == Purpose::ApiToken => {
                 self.store_session(call, None, |_| Holder::ApiToken {
                     id: secret.id.clone(),
@@ -63,7 +71,7 @@ impl Service {
 
     /// Opens an admin session. Admin access matters most when nothing can be stored: without a quorum, with full
     /// disks, or before an upgrade is finished. In those cases, returns a short session signed with the token.
-    async fn open_admin_session(&self, call: &Call, token: &str) -> Result<Reply<Secret>, Error> {
+    async fn create_for_admin(&self, call: &Call, token: &str) -> Result<Reply<Secret>, Error> {
         match self
             .store_session(call, None, |secret| {
                 Holder::AdminToken(Tokens::sign(token, &secret.text()))
@@ -81,7 +89,7 @@ impl Service {
                 let bits = Zeroizing::new(Tokens::sign(token, &id.to_string()).0);
                 Ok(Reply {
                     value: Secret { purpose: Purpose::Interim, id, bits },
-                    index: self.applied_index(),
+                    index: self.store.applied_index(),
                 })
             }
             opened => opened,
@@ -101,7 +109,7 @@ impl Service {
             OpenSession { id, secret_hash: secret.hash(), holder: holder(&secret), proof };
         // No idempotency key: a retry needs a new session, because the first session's secret is lost.
         let envelope = Envelope::new(call.actor(), ChangeAccess::OpenSession(command).into());
-        Ok(self.propose_envelope(&envelope).await?.map(|_| secret))
+        Ok(self.store.propose_envelope(&envelope).await?.map(|_| secret))
     }
 
     /// Revokes the caller's current session, or all of the caller's sessions.
@@ -112,56 +120,56 @@ impl Service {
         let change = match call.caller.named().and_then(|named| named.session.as_ref()) {
             _ if everywhere => ChangeAccess::EndOwnSessions(home(&call.caller).cloned()),
             Some(session) => ChangeAccess::EndSession(session.id.clone()),
-            None => return Ok(Reply { value: (), index: self.applied_index() }),
+            None => return Ok(Reply { value: (), index: self.store.applied_index() }),
         };
-        Ok(self.propose(call, change.into()).await?.map(drop))
+        Ok(self.store.propose(call, change.into()).await?.map(drop))
     }
 
     /// Revokes one session: the caller's own, or one in an organization for which the caller manages access.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn end_session(&self, call: &Call, session: &str) -> Result<Reply<()>, Error> {
+    pub async fn revoke(&self, call: &Call, session: &str) -> Result<Reply<()>, Error> {
         let own = ScopedId::parse(session).ok().filter(|id| {
             id.org.as_ref() == home(&call.caller)
                 && id.id.starts_with(&Session::id_prefix(call.caller.name()))
         });
         let id = own.map_or_else(|| changeable::<Session>(call, session), Ok)?;
-        Ok(self.propose(call, ChangeAccess::EndSession(id).into()).await?.map(drop))
+        Ok(self.store.propose(call, ChangeAccess::EndSession(id).into()).await?.map(drop))
     }
 
     /// Revokes sessions at their provider's request. The caller must have verified the provider's signature.
     ///
     /// # Errors
     /// The errors common to all writes.
-    pub async fn end_provider_sessions(
+    pub async fn revoke_for_provider(
         &self,
         call: &Call,
         which: EndProviderSessions,
     ) -> Result<Reply<()>, Error> {
         let actor = Actor { principal: format!("idp/{}", which.provider), ..call.actor() };
         let envelope = Envelope::new(actor, ChangeAccess::EndProviderSessions(which).into());
-        Ok(self.propose_envelope(&envelope).await?.map(drop))
+        Ok(self.store.propose_envelope(&envelope).await?.map(drop))
     }
 
     /// Returns a page of active sessions.
     ///
     /// # Errors
     /// `not_found` for an unknown organization.
-    pub async fn sessions(
+    pub async fn list(
         &self,
         call: &Call,
         listing: &Listing,
     ) -> Result<Reply<Page<Session>>, Error> {
-        self.list(call, listing, is_live).await
+        self.store.page_of_scoped(call, listing, is_live).await
     }
 
     /// Returns all of the caller's own active sessions.
     ///
     /// # Errors
     /// The errors common to all reads.
-    pub async fn own_sessions(&self, call: &Call) -> Result<Reply<Page<Session>>, Error> {
-        let snapshot = self.read(call).await?;
+    pub async fn list_own(&self, call: &Call) -> Result<Reply<Page<Session>>, Error> {
+        let snapshot = self.store.read(call).await?;
         let mut items =
             query::sessions_of(snapshot.reader(), home(&call.caller), call.caller.name())?;
         items.retain(is_live);

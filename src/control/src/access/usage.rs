@@ -10,8 +10,7 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Role, RoleBinding};
 use peat_gateway_state::{Actor, Envelope, query};
 
-use super::{Caller, SignedIn};
-use crate::Service;
+use super::{Authenticator, Caller, SignedIn};
 
 /// Minimum interval between updates of a session's or API token's last-used time, in ms.
 const NOTE_INTERVAL_MS: u64 = 5 * 60_000;
@@ -39,9 +38,9 @@ impl Usage {
     }
 }
 
-impl Service {
+impl Authenticator {
     /// Records a caller's request. Background requests from the UI don't keep a session alive.
-    pub fn note_use(&self, caller: &Caller, is_background: bool) {
+    pub fn record_use(&self, caller: &Caller, is_background: bool) {
         let now = unix_ms();
         let is_old = |noted: u64| use_is_due(noted, now);
         match (caller, caller.named().map(|named| &named.signed_in)) {
@@ -69,14 +68,14 @@ impl Service {
         let principal = caller.name().to_owned();
         let actor =
             Actor { principal, source: String::new(), request_id: String::new(), method: None };
-        let (service, id) = (self.clone(), id.clone());
+        let (this, id) = (self.clone(), id.clone());
         tokio::spawn(async move {
             if let Err(error) =
-                service.propose_envelope(&Envelope::new(actor, note(id.clone()).into())).await
+                this.store.propose_envelope(&Envelope::new(actor, note(id.clone()).into())).await
             {
                 tracing::debug!(%error, %id, "failed to record credential use; will retry on its next request");
             }
-            service.usage.being_noted().remove(&id);
+            this.usage.being_noted().remove(&id);
         });
     }
 
@@ -89,7 +88,8 @@ impl Service {
             return None;
         }
         let bindings =
-            query::owned_by::<RoleBinding>(self.read_here().await.ok()?.reader(), None).ok()?;
+            query::owned_by::<RoleBinding>(self.store.read_local().await.ok()?.reader(), None)
+                .ok()?;
         let mut earlier = bindings.iter().filter(|binding| binding.stamp.changed_at < used_at);
         earlier.any(|binding| binding.grant.role == Role::PlatformAdmin).then(|| {
             format!(

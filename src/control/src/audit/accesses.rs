@@ -6,7 +6,7 @@
 //! accesses are also written to the node's log.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use peat_gateway_host::clock::unix_ms;
@@ -17,7 +17,10 @@ use peat_gateway_state::record::{AuditAction, AuditDetail};
 use peat_gateway_state::{Actor, Command, Reader, codec, query};
 use tokio_util::sync::CancellationToken;
 
-use crate::{Call, Error, Service};
+#[doc(hidden)]
+pub use crate::compat::run_access_log as record;
+use crate::store::Store;
+use crate::{Call, Error};
 
 /// Interval between flushes.
 const WRITE_INTERVAL: Duration = Duration::from_secs(2);
@@ -56,9 +59,20 @@ struct Count {
     written: Option<Instant>,
 }
 
-impl Service {
+/// Records reads in the audit log.
+#[derive(Clone)]
+pub struct AccessLog {
+    store: Store,
+    accesses: Arc<Accesses>,
+}
+
+impl AccessLog {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store, accesses: Arc::default() }
+    }
+
     /// Counts an access for the audit log. `reader` is the view that serves the caller's read.
-    pub(crate) fn note_access(
+    pub(crate) fn record(
         &self,
         call: &Call,
         reader: &dyn Reader,
@@ -66,7 +80,7 @@ impl Service {
         action: AuditAction,
         target: String,
     ) -> Result<(), Error> {
-        if self.cluster.cluster_version() < IDENTITY_FROM {
+        if self.store.cluster_version() < IDENTITY_FROM {
             return Ok(());
         }
         let organization = org.map(|org| query::organization(reader, org)).transpose()?.flatten();
@@ -90,6 +104,50 @@ impl Service {
             );
         }
         Ok(())
+    }
+
+    /// Flushes accesses to the audit log until `drained` signals that no requests remain, then flushes once more.
+    pub async fn run(self, drained: CancellationToken) {
+        let mut batch = None;
+        let regularly = async {
+            let mut was_failing = false;
+            loop {
+                tokio::time::sleep(WRITE_INTERVAL).await;
+                let written = self.flush(&mut batch, REPEAT_INTERVAL).await;
+                if let (Err(error), false) = (&written, was_failing) {
+                    tracing::warn!(%error, "failed to write reads to the audit log; retrying");
+                }
+                was_failing = written.is_err();
+            }
+        };
+        drained.run_until_cancelled(regularly).await;
+        let last = tokio::time::timeout(LAST_WRITE_TIMEOUT, self.flush(&mut batch, Duration::ZERO));
+        if !matches!(last.await, Ok(Ok(()))) {
+            tracing::warn!(
+                "failed to write the remaining reads to the audit log; they appear in this log"
+            );
+        }
+    }
+
+    /// Writes all accesses that are due. Cancel-safe: a batch is retained until it is committed.
+    async fn flush(&self, batch: &mut Batch, rest: Duration) -> Result<(), Error> {
+        loop {
+            let (key, accesses) = batch.get_or_insert_with(|| {
+                (ulid::Ulid::generate().to_string(), self.accesses.take(rest))
+            });
+            let command = RecordAccesses { accesses: accesses.clone() };
+            let is_full = codec::encode(&command).len() >= COMMAND_BYTES;
+            let is_empty = accesses.is_empty();
+            if !is_empty {
+                self.store.propose_once(key, Command::RecordAccesses(command)).await?;
+            }
+            *batch = None;
+            // While serving requests, continue immediately only if there is a backlog. Otherwise every read would
+            // cause a write.
+            if is_empty || !is_full && !rest.is_zero() {
+                return Ok(());
+            }
+        }
     }
 }
 
@@ -163,48 +221,3 @@ impl Access {
 
 /// The batch being written, with an idempotency key that makes retries safe.
 type Batch = Option<(String, Vec<AccessRecord>)>;
-
-/// Flushes accesses to the audit log until `drained` signals that no requests remain, then flushes once more.
-pub async fn record(service: Service, drained: CancellationToken) {
-    let mut batch = None;
-    let regularly = async {
-        let mut was_failing = false;
-        loop {
-            tokio::time::sleep(WRITE_INTERVAL).await;
-            let written = write(&service, &mut batch, REPEAT_INTERVAL).await;
-            if let (Err(error), false) = (&written, was_failing) {
-                tracing::warn!(%error, "failed to write reads to the audit log; retrying");
-            }
-            was_failing = written.is_err();
-        }
-    };
-    drained.run_until_cancelled(regularly).await;
-    let last =
-        tokio::time::timeout(LAST_WRITE_TIMEOUT, write(&service, &mut batch, Duration::ZERO));
-    if !matches!(last.await, Ok(Ok(()))) {
-        tracing::warn!(
-            "failed to write the remaining reads to the audit log; they appear in this log"
-        );
-    }
-}
-
-/// Writes all accesses that are due. Cancel-safe: a batch is retained until it is committed.
-async fn write(service: &Service, batch: &mut Batch, rest: Duration) -> Result<(), Error> {
-    loop {
-        let (key, accesses) = batch.get_or_insert_with(|| {
-            (ulid::Ulid::generate().to_string(), service.accesses.take(rest))
-        });
-        let command = RecordAccesses { accesses: accesses.clone() };
-        let is_full = codec::encode(&command).len() >= COMMAND_BYTES;
-        let is_empty = accesses.is_empty();
-        if !is_empty {
-            service.record_once(key, Command::RecordAccesses(command)).await?;
-        }
-        *batch = None;
-        // While serving requests, continue immediately only if there is a backlog. Otherwise every read would
-        // cause a write.
-        if is_empty || !is_full && !rest.is_zero() {
-            return Ok(());
-        }
-    }
-}

@@ -6,11 +6,11 @@ use peat_gateway_state::ids::MeshNodeId;
 use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Certificate, Grounds};
 use peat_gateway_state::{Reader, query};
 
-use super::Chain;
+use super::{Audit, Chain, readable_chain};
 use crate::formation_ref::FormationRef;
-use crate::{Call, Error, Reply, Service};
+use crate::{Call, Error, Reply};
 
-impl Service {
+impl Audit {
     /// Returns a device's most recent admission, even if its certificate, token or formation no longer exists.
     pub async fn device_admission(
         &self,
@@ -18,7 +18,7 @@ impl Service {
         (org, app): (&str, &str),
         node: &str,
     ) -> Result<Reply<DeviceAdmission>, Error> {
-        let (snapshot, chain) = self.chain(call, Some(org), Some(app)).await?;
+        let (snapshot, chain) = readable_chain(&self.store, call, Some(org), Some(app)).await?;
         let (FormationRef { org, app }, node) =
             (FormationRef::parse(org, app)?, MeshNodeId::from_trusted(node));
         let find = move |reader: &dyn Reader| {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use ed25519_dalek::{Signer, SigningKey};
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::{IDENTITY_FROM, SignAudit};
 use peat_gateway_state::ids::{OrgId, PublicKey};
@@ -17,24 +17,37 @@ use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Checkpoint,
 use peat_gateway_state::{Command, Envelope, Reader, keys, query};
 use zeroize::Zeroizing;
 
-use crate::{Call, Error, Reply, Service, seal_domain};
+use super::readable_chain;
+use crate::store::Store;
+use crate::{Call, Error, Reply, seal_domain};
 
 /// Maximum delay before retrying a failed round.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
-impl Service {
+/// Signs audit chains.
+#[derive(Clone)]
+pub struct Checkpoints {
+    store: Store,
+    keyring: Keyring,
+}
+
+impl Checkpoints {
+    pub(crate) fn new(store: Store, keyring: Keyring) -> Self {
+        Self { store, keyring }
+    }
+
     /// Signs a chain immediately and returns the checkpoint. If the chain already ends with a checkpoint that
     /// covers all earlier entries, returns that one.
-    pub async fn sign_audit(
+    pub async fn create(
         &self,
         call: &Call,
         org: Option<&str>,
     ) -> Result<Reply<AuditEntryView>, Error> {
-        let (mut snapshot, chain) = self.chain(call, org, None).await?;
+        let (mut snapshot, chain) = readable_chain(&self.store, call, org, None).await?;
         let chain = chain.org.as_ref();
         if has_unsigned(snapshot.reader(), chain)? {
-            let signed = self.propose(call, self.checkpoint(chain).await?).await?;
-            snapshot = self.read_since(signed.index).await?;
+            let signed = self.store.propose(call, self.checkpoint(chain).await?).await?;
+            snapshot = self.store.read_since(signed.index).await?;
         }
         let entry = query::marked_entry(snapshot.reader(), chain, AuditMark::Checkpoint)?;
         let entry = entry.ok_or_else(|| Error::not_found("organization", chain_name(chain)))?;
@@ -42,12 +55,12 @@ impl Service {
     }
 
     /// Leader task that signs the chains once per `interval`, indefinitely. Cancel-safe.
-    pub async fn sign_regularly(&self, interval: Duration) {
+    pub async fn run_schedule(&self, interval: Duration) {
         let mut pause = self.until_first_round(interval).await.unwrap_or_default();
         loop {
             tokio::time::sleep(pause).await;
             pause = interval.min(RETRY_DELAY);
-            if self.cluster.cluster_version() >= IDENTITY_FROM {
+            if self.store.cluster_version() >= IDENTITY_FROM {
                 match self.sign_all().await {
                     Ok(()) => pause = interval,
                     Err(error) => {
@@ -59,7 +72,7 @@ impl Service {
     }
 
     async fn until_first_round(&self, interval: Duration) -> Result<Duration, Error> {
-        let snapshot = self.read_here().await?;
+        let snapshot = self.store.read_local().await?;
         let last_round = match query::marked_entry(snapshot.reader(), None, AuditMark::Checkpoint)?
         {
             // After an on-demand checkpoint, the time of the last scheduled round is unknown.
@@ -71,7 +84,7 @@ impl Service {
     }
 
     async fn sign_all(&self) -> Result<(), Error> {
-        let unsigned = self.read_here().await?.read_long(|reader| {
+        let unsigned = self.store.read_local().await?.read_long(|reader| {
             let mut chains = Vec::new();
             for org in query::audited_organizations(reader)? {
                 if has_unsigned(reader, Some(&org))? {
@@ -82,14 +95,14 @@ impl Service {
         });
         for chain in unsigned.await?.value.into_iter().chain([None]) {
             let command = self.checkpoint(chain.as_ref()).await?;
-            self.propose_envelope(&Envelope::new(self.own_actor(), command)).await?;
+            self.store.propose_envelope(&Envelope::new(self.store.node_actor(), command)).await?;
         }
         Ok(())
     }
 
     /// Signs a chain's head. The cluster's first checkpoint generates the signing key.
     async fn checkpoint(&self, chain: Option<&OrgId>) -> Result<Command, Error> {
-        let snapshot = self.read_here().await?;
+        let snapshot = self.store.read_local().await?;
         let head = query::audit_head(snapshot.reader(), chain)?;
         let sealed = query::audit_key(snapshot.reader())?;
         let (seal_domain, kind) = (seal_domain(&snapshot)?, SecretKind::AuditKey);

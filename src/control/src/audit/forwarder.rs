@@ -20,7 +20,9 @@ use peat_gateway_state::{Command, Outcome, ReadError, Reader, query};
 use serde_json::json;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::Service;
+use super::forwarding::AuditForwarding;
+#[doc(hidden)]
+pub use crate::compat::run_forwarder as run;
 use crate::notices::Notices;
 
 /// Minimum interval between polls for new entries, and the initial retry delay.
@@ -42,43 +44,46 @@ const NOTICE: &str = "audit_forwarding";
 
 type Attempted<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Runs one task per forwarding configuration until this node loses leadership.
-pub async fn run(work: LeaderWork, service: Service, mut node: NodeSettings, notices: Notices) {
-    node.file_sink_root.push(PLACE);
-    let mut tasks = BTreeMap::new();
-    while work.shutdown.run_until_cancelled(tokio::time::sleep(LOOK_INTERVAL)).await.is_some() {
-        let forwardings = match work.look(query::forwardings).await {
-            Ok(forwardings) => forwardings,
-            Err(error) => {
-                tracing::error!(%error, "failed to read the audit forwarding configuration");
-                continue;
+impl AuditForwarding {
+    /// Runs one task per forwarding configuration until this node loses leadership.
+    pub async fn run(self, work: LeaderWork, mut node: NodeSettings, notices: Notices) {
+        node.file_sink_root.push(PLACE);
+        let mut tasks = BTreeMap::new();
+        while work.shutdown.run_until_cancelled(tokio::time::sleep(LOOK_INTERVAL)).await.is_some() {
+            let forwardings = match work.look(query::forwardings).await {
+                Ok(forwardings) => forwardings,
+                Err(error) => {
+                    tracing::error!(%error, "failed to read the audit forwarding configuration");
+                    continue;
+                }
+            };
+            let failing =
+                forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
+            let notice =
+                || format!("{failing} failing; run `peat-gateway audit forward show` for details");
+            notices.note(NOTICE, (failing > 0).then(notice));
+            let mut former = std::mem::take(&mut tasks);
+            for forwarding in forwardings {
+                let revision = forwarding.revision;
+                let task = former.remove(&revision).unwrap_or_else(|| {
+                    let forwarder = Forwarder {
+                        work: work.clone(),
+                        resource: self.clone(),
+                        node: node.clone(),
+                        forwarding,
+                    };
+                    AbortOnDropHandle::new(tokio::spawn(forwarder.run()))
+                });
+                tasks.insert(revision, task);
             }
-        };
-        let failing = forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
-        let notice =
-            || format!("{failing} failing; run `peat-gateway audit forward show` for details");
-        notices.note(NOTICE, (failing > 0).then(notice));
-        let mut former = std::mem::take(&mut tasks);
-        for forwarding in forwardings {
-            let revision = forwarding.revision;
-            let task = former.remove(&revision).unwrap_or_else(|| {
-                let forwarder = Forwarder {
-                    work: work.clone(),
-                    service: service.clone(),
-                    node: node.clone(),
-                    forwarding,
-                };
-                AbortOnDropHandle::new(tokio::spawn(forwarder.run()))
-            });
-            tasks.insert(revision, task);
         }
+        notices.note(NOTICE, None);
     }
-    notices.note(NOTICE, None);
 }
 
 struct Forwarder {
     work: LeaderWork,
-    service: Service,
+    resource: AuditForwarding,
     node: NodeSettings,
     forwarding: Forwarding,
 }
@@ -127,7 +132,7 @@ impl Forwarder {
     async fn open(&self) -> Attempted<Arc<dyn Destination>> {
         let owner = self.forwarding.org_id.as_ref();
         let (credentials, _) =
-            self.service.forwarding_credentials(owner, Some(self.forwarding.revision)).await?;
+            self.resource.decrypt_credentials(owner, Some(self.forwarding.revision)).await?;
         let org = OrgId::from_trusted(chain_name(owner));
         let opening = OpenContext {
             writer: format!("{PLACE}/{org}"),

@@ -3,9 +3,11 @@
 //! The destination is separate from the organization's sinks, because an operator who may change sinks must
 //! not be able to read the audit log or stop its export.
 
-use peat_gateway_cdc::sinks::SinkType;
+use std::sync::Arc;
+
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
+use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::SetForwarding;
 use peat_gateway_state::ids::OrgId;
@@ -13,9 +15,11 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{AuditMark, Forwarding, ForwardingSettings, SealedSecret};
 use peat_gateway_state::{Command, keys, query};
 
+use super::readable_chain;
 use crate::access::{Operation, Resource, authorize};
-use crate::sinks::encryption::complete;
-use crate::{Call, Error, Reply, Service, Snapshot, org_id, seal_domain};
+use crate::sinks::encryption::{checked_type, complete};
+use crate::store::Store;
+use crate::{Call, Error, Reply, Snapshot, org_id, seal_domain};
 
 /// A chain's forwarding configuration and progress.
 #[derive(Debug)]
@@ -28,20 +32,32 @@ pub struct ForwardingStatus {
     pub signing_secret: Option<SecretText>,
 }
 
-impl Service {
+/// Configures and runs the forwarding of audit chains.
+#[derive(Clone)]
+pub struct AuditForwarding {
+    store: Store,
+    keyring: Keyring,
+    sink_settings: Arc<NodeSettings>,
+}
+
+impl AuditForwarding {
+    pub(crate) fn new(store: Store, keyring: Keyring, sink_settings: Arc<NodeSettings>) -> Self {
+        Self { store, keyring, sink_settings }
+    }
+
     /// Returns a chain's forwarding status.
-    pub async fn forwarding(
+    pub async fn get(
         &self,
         call: &Call,
         org: Option<&str>,
     ) -> Result<Reply<ForwardingStatus>, Error> {
-        let (snapshot, chain) = self.chain(call, org, None).await?;
+        let (snapshot, chain) = readable_chain(&self.store, call, org, None).await?;
         status(&snapshot, chain.org.as_ref(), None)
     }
 
     /// Configures forwarding for a chain. Of the previous credentials, only a webhook's signing secret is kept,
     /// so that a new address never receives the previous destination's token.
-    pub async fn set_forwarding(
+    pub async fn set(
         &self,
         call: &Call,
         org: Option<&str>,
@@ -54,7 +70,8 @@ impl Service {
             let detail = "only the cluster's audit forwarding can include all chains";
             return Err(Error::field(code::INVALID_SETTINGS, "/all_chains", detail));
         }
-        let sink_type = self.checked_type(
+        let sink_type = checked_type(
+            &self.sink_settings,
             call,
             chain_name(owner.as_ref()),
             &settings.sink_type,
@@ -65,7 +82,7 @@ impl Service {
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));
         }
         settings.sink_type = sink_type.stored();
-        let (former, mut binding) = self.forwarding_credentials(owner.as_ref(), None).await?;
+        let (former, mut binding) = self.decrypt_credentials(owner.as_ref(), None).await?;
         let (credentials, made) = complete(credentials, former.signing_secrets, &sink_type)?;
         binding.version += 1;
         let credentials = match credentials {
@@ -81,12 +98,12 @@ impl Service {
             settings: Some(settings),
             credentials,
         };
-        let index = self.propose(call, Command::SetForwarding(command)).await?.index;
-        status(&self.read_since(index).await?, owner.as_ref(), made)
+        let index = self.store.propose(call, Command::SetForwarding(command)).await?.index;
+        status(&self.store.read_since(index).await?, owner.as_ref(), made)
     }
 
     /// Stops forwarding a chain.
-    pub async fn end_forwarding(
+    pub async fn delete(
         &self,
         call: &Call,
         org: Option<&str>,
@@ -98,17 +115,17 @@ impl Service {
             settings: None,
             credentials: None,
         };
-        Ok(self.propose(call, Command::SetForwarding(command)).await?.map(drop))
+        Ok(self.store.propose(call, Command::SetForwarding(command)).await?.map(drop))
     }
 
     /// Decrypts the forwarding credentials and returns them with their binding. If `revision` is set, fails
     /// unless the credentials belong to that revision of the settings.
-    pub(crate) async fn forwarding_credentials<'o>(
+    pub(crate) async fn decrypt_credentials<'o>(
         &self,
         owner: Option<&'o OrgId>,
         revision: Option<u64>,
     ) -> Result<(SinkCredentials, Binding<'o>), Error> {
-        let snapshot = self.read_newest(0).await?;
+        let snapshot = self.store.read_linearizable(0).await?;
         if revision.is_some()
             && query::forwarding(snapshot.reader(), owner)?.map(|now| now.revision) != revision
         {

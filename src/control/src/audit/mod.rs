@@ -10,15 +10,15 @@ pub mod forwarding;
 pub mod search;
 
 use peat_gateway_api_types::audit::entry::AuditEntryView;
-use peat_gateway_state::command::{Idempotency, RecordRefusals, RefusalRecord};
-use peat_gateway_state::ids::{Hash32, OrgId};
+use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::record::{AuditHead, AuditMark, Checkpoint};
-use peat_gateway_state::{Actor, Command, Envelope};
-use sha2::{Digest, Sha256};
 
-use super::access::{Caller, Operation, Resource, authorize};
-use super::{Call, Error, Reply, Service, Snapshot, org_id};
+use self::accesses::AccessLog;
+pub use self::checkpoints::Checkpoints;
+use super::access::{Authenticator, Caller, Operation, Resource, authorize};
+use super::store::Store;
+use super::{Call, Error, Reply, Snapshot, org_id};
 
 /// The part of a chain that a caller may read.
 #[derive(Clone, Debug)]
@@ -31,15 +31,28 @@ pub struct Chain {
     pub head: AuditHead,
 }
 
-impl Service {
+/// Reads, searches, exports and verifies audit chains.
+#[derive(Clone)]
+pub struct Audit {
+    store: Store,
+    authenticator: Authenticator,
+    access_log: AccessLog,
+}
+
+impl Audit {
+    pub(crate) fn new(store: Store, authenticator: Authenticator, access_log: AccessLog) -> Self {
+        Self { store, authenticator, access_log }
+    }
+
     /// Returns one entry.
-    pub async fn audit_entry(
+    pub async fn get(
         &self,
         call: &Call,
         org: Option<&str>,
         number: u64,
     ) -> Result<Reply<AuditEntryView>, Error> {
-        let (snapshot, Chain { org, first, .. }) = self.chain(call, org, None).await?;
+        let (snapshot, Chain { org, first, .. }) =
+            readable_chain(&self.store, call, org, None).await?;
         let entry = query::audit_entry(snapshot.reader(), org.as_ref(), number)?
             .filter(|_| number >= first);
         let entry = entry.ok_or_else(|| Error::not_found("audit entry", &number.to_string()))?;
@@ -47,12 +60,12 @@ impl Service {
     }
 
     /// Returns a chain's bounds and its newest checkpoint.
-    pub async fn audit_status(
+    pub async fn status(
         &self,
         call: &Call,
         org: Option<&str>,
     ) -> Result<Reply<(Chain, Option<Checkpoint>)>, Error> {
-        let (snapshot, chain) = self.chain(call, org, None).await?;
+        let (snapshot, chain) = readable_chain(&self.store, call, org, None).await?;
         let newest =
             query::marked_entry(snapshot.reader(), chain.org.as_ref(), AuditMark::Checkpoint)?;
         let checkpoint = newest
@@ -62,67 +75,38 @@ impl Service {
     }
 
     /// Verifies a chain from its first entry to its head.
-    pub async fn verify_audit(
+    pub async fn verify(
         &self,
         call: &Call,
         org: Option<&str>,
     ) -> Result<Reply<AuditVerdict>, Error> {
-        let (snapshot, chain) = self.chain(call, org, None).await?;
+        let (snapshot, chain) = readable_chain(&self.store, call, org, None).await?;
         snapshot.read_long(move |reader| Ok(query::verify_audit(reader, chain.org.as_ref())?)).await
     }
+}
 
-    /// Writes up to 256 rejection records to the audit log. Idempotent for the same `batch`.
-    ///
-    /// # Errors
-    /// The errors common to all writes.
-    pub async fn record_refusals(
-        &self,
-        batch: &str,
-        refusals: Vec<RefusalRecord>,
-    ) -> Result<(), Error> {
-        self.record_once(batch, Command::RecordRefusals(RecordRefusals { refusals })).await
+/// Authorizes reading a chain or, if `app` is set, only the entries for that formation.
+///
+/// A chain outlives its organization. Only platform auditors can read a deleted organization's entries.
+async fn readable_chain(
+    store: &Store,
+    call: &Call,
+    org: Option<&str>,
+    app: Option<&str>,
+) -> Result<(Snapshot, Chain), Error> {
+    authorize_reading(&call.caller, org, app)?;
+    let org = org.map(org_id).transpose()?;
+    let snapshot = store.read(call).await?;
+    let head = query::audit_head(snapshot.reader(), org.as_ref())?;
+    let mut first = 1;
+    if let Some(org) = &org {
+        let readable = match call.caller.may(Operation::ReadAudit, Resource::Platform) {
+            true => (head.number > 0).then_some(1),
+            false => query::founding_entry(snapshot.reader(), org)?.map(|entry| entry.number),
+        };
+        first = readable.ok_or_else(|| Error::not_found("organization", org.as_str()))?;
     }
-
-    async fn record_once(&self, batch: &str, command: Command) -> Result<(), Error> {
-        let request_digest = Hash32(Sha256::digest(batch.as_bytes()).into());
-        let idempotency = Idempotency { key: batch.to_owned(), request_digest };
-        let envelope = Envelope::new(self.own_actor(), command).with_idempotency(Some(idempotency));
-        self.propose_envelope(&envelope).await.map(drop)
-    }
-
-    /// Returns the actor that represents this node in the audit log.
-    fn own_actor(&self) -> Actor {
-        Actor {
-            principal: format!("node:{}", self.cluster.node_id()),
-            source: String::new(),
-            request_id: String::new(),
-            method: None,
-        }
-    }
-
-    /// Authorizes reading a chain or, if `app` is set, only the entries for that formation.
-    ///
-    /// A chain outlives its organization. Only platform auditors can read a deleted organization's entries.
-    async fn chain(
-        &self,
-        call: &Call,
-        org: Option<&str>,
-        app: Option<&str>,
-    ) -> Result<(Snapshot, Chain), Error> {
-        authorize_reading(&call.caller, org, app)?;
-        let org = org.map(org_id).transpose()?;
-        let snapshot = self.read(call).await?;
-        let head = query::audit_head(snapshot.reader(), org.as_ref())?;
-        let mut first = 1;
-        if let Some(org) = &org {
-            let readable = match call.caller.may(Operation::ReadAudit, Resource::Platform) {
-                true => (head.number > 0).then_some(1),
-                false => query::founding_entry(snapshot.reader(), org)?.map(|entry| entry.number),
-            };
-            first = readable.ok_or_else(|| Error::not_found("organization", org.as_str()))?;
-        }
-        Ok((snapshot, Chain { org, first, head }))
-    }
+    Ok((snapshot, Chain { org, first, head }))
 }
 
 fn authorize_reading(caller: &Caller, org: Option<&str>, app: Option<&str>) -> Result<(), Error> {

@@ -7,9 +7,10 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{AuditAction, AuditEntry};
 use peat_gateway_state::{Reader, query};
 
-use super::{Chain, authorize_reading};
-use crate::access::Caller;
-use crate::{Call, Error, Reply, Service, refusals};
+use super::{Audit, Chain, authorize_reading, readable_chain};
+use crate::access::{Authenticator, Caller};
+use crate::store::Store;
+use crate::{Call, Error, Reply, refusals};
 
 /// Maximum number of entries scanned per request. The response indicates where to continue.
 const SCANNED_ENTRIES_MAX: u64 = 10_000;
@@ -65,16 +66,17 @@ pub struct AuditCount {
     pub before: Option<u64>,
 }
 
-impl Service {
+impl Audit {
     /// Counts the matching entries of a chain, reading only the newest `scanned_max` in the search's range.
-    pub async fn count_audit(
+    pub async fn count(
         &self,
         call: &Call,
         org: Option<&str>,
         search: Search,
         scanned_max: u64,
     ) -> Result<Reply<AuditCount>, Error> {
-        let (snapshot, chain) = self.chain(call, org, search.app.as_deref()).await?;
+        let (snapshot, chain) =
+            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
         let count = move |reader: &dyn Reader| {
             let AuditPage { chain, left, .. } = AuditPage::begin(reader, chain, &search)?;
             if left.is_empty() || search.is_only_a_range() {
@@ -95,14 +97,15 @@ impl Service {
     }
 
     /// Returns a chain's matching entries, newest first.
-    pub async fn audit(
+    pub async fn search(
         &self,
         call: &Call,
         org: Option<&str>,
         search: Search,
         limit: usize,
     ) -> Result<Reply<AuditPage>, Error> {
-        let (snapshot, chain) = self.chain(call, org, search.app.as_deref()).await?;
+        let (snapshot, chain) =
+            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
         let find = move |reader: &dyn Reader| {
             AuditPage::begin(reader, chain, &search)?
                 .fill(reader, true, limit, |entry| search.matches(entry))
@@ -112,7 +115,7 @@ impl Service {
 
     /// Returns the rejected device requests for an organization, newest first. These are stored in the cluster's
     /// chain, so that unknown clients can't fill an organization's chain.
-    pub async fn refused_devices(
+    pub async fn search_rejected_devices(
         &self,
         call: &Call,
         org: &str,
@@ -120,7 +123,7 @@ impl Service {
         limit: usize,
     ) -> Result<Reply<AuditPage>, Error> {
         let (org, app) = (org.to_owned(), search.app.take());
-        let (snapshot, own) = self.chain(call, Some(&org), app.as_deref()).await?;
+        let (snapshot, own) = readable_chain(&self.store, call, Some(&org), app.as_deref()).await?;
         let find = move |reader: &dyn Reader| {
             if own.first > 1 {
                 // Rejections are written up to one window late, so those in the first window may belong to the
@@ -145,24 +148,31 @@ impl Service {
     }
 
     /// Starts an export of the matching entries that are currently in a chain, oldest first.
-    pub async fn export_audit(
+    pub async fn export(
         &self,
         call: &Call,
         org: Option<&str>,
         search: Search,
     ) -> Result<Reply<Export>, Error> {
-        let (snapshot, chain) = self.chain(call, org, search.app.as_deref()).await?;
+        let (snapshot, chain) =
+            readable_chain(&self.store, call, org, search.app.as_deref()).await?;
         let AuditPage { chain, left, .. } = AuditPage::begin(snapshot.reader(), chain, &search)?;
         let owner = chain.as_ref();
-        self.note_access(
+        self.access_log.record(
             call,
             snapshot.reader(),
             owner,
             AuditAction::ExportAudit,
             chain_target(owner),
         )?;
-        let value =
-            Export { service: self.clone(), caller: call.caller.clone(), search, chain, left };
+        let value = Export {
+            store: self.store.clone(),
+            authenticator: self.authenticator.clone(),
+            caller: call.caller.clone(),
+            search,
+            chain,
+            left,
+        };
         Ok(Reply { value, index: snapshot.index() })
     }
 }
@@ -170,7 +180,8 @@ impl Service {
 /// An export in progress. Entries are immutable, so each page reads from a new view and a slow client doesn't
 /// pin one.
 pub struct Export {
-    service: Service,
+    store: Store,
+    authenticator: Authenticator,
     caller: Caller,
     search: Search,
     chain: Option<OrgId>,
@@ -184,14 +195,15 @@ impl Export {
         if self.left.is_empty() {
             return Ok(None);
         }
-        let (caller, search) = (self.service.refreshed(&self.caller).await?, self.search.clone());
+        let (caller, search) =
+            (self.authenticator.refresh(&self.caller).await?, self.search.clone());
         authorize_reading(&caller, self.chain.as_ref().map(OrgId::as_str), search.app.as_deref())?;
         let page =
             AuditPage { chain: self.chain.clone(), entries: Vec::new(), left: self.left.clone() };
         let fill = move |reader: &dyn Reader| {
             page.fill(reader, false, EXPORTED_AT_ONCE, |entry| search.matches(entry))
         };
-        let page = self.service.read_here().await?.read_long(fill).await?.value;
+        let page = self.store.read_local().await?.read_long(fill).await?.value;
         self.left = page.left.clone();
         Ok(Some(page))
     }

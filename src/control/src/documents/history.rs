@@ -12,17 +12,17 @@ use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::query;
 use serde_json::value::RawValue;
 
-use super::{LoadedDocument, texts};
-use crate::{Call, Error, Reply, Service};
+use super::{Documents, LoadedDocument, texts};
+use crate::{Call, Error, Reply};
 
 /// Total patch size in bytes at which a page is cut short.
 const PAGE_BYTES: usize = 4 << 20;
 /// Time after which a page is cut short. Computing each change's patches takes a pass over the document.
 const PAGE_TIME: Duration = Duration::from_secs(2);
 
-impl Service {
+impl Documents {
     /// Returns a document's changes with numbers less than `before`, newest first.
-    pub async fn document_changes(
+    pub async fn list_changes(
         &self,
         call: &Call,
         formation: (&str, &str),

@@ -10,9 +10,10 @@ pub use peat_gateway_api_types::{DocumentCounts, SummaryView};
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::{Reader, query};
 
+use super::Documents;
 use crate::access::{Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
-use crate::{Call, Error, Page, Reply, Service, Snapshot};
+use crate::{Call, Error, Page, Reply, Snapshot};
 
 /// Maximum number of collections counted separately. Further collections count only toward the total.
 const COLLECTIONS_MAX: usize = 1000;
@@ -37,9 +38,9 @@ pub enum Position {
     NewestFirst(Option<(u64, DocumentKey)>),
 }
 
-impl Service {
+impl Documents {
     /// Returns a page of a formation's documents, including deleted ones.
-    pub async fn documents(
+    pub async fn list(
         &self,
         call: &Call,
         formation: (&str, &str),
@@ -47,7 +48,7 @@ impl Service {
         position: Position,
         limit: usize,
     ) -> Result<Reply<Page<SummaryView>>, Error> {
-        let (snapshot, place) = self.listable(call, formation).await?;
+        let (snapshot, place) = self.read_for_listing(call, formation).await?;
         let list = move |reader: &dyn Reader| {
             let mut found = Vec::new();
             match position {
@@ -78,13 +79,13 @@ impl Service {
     }
 
     /// Counts a formation's documents, in total and per collection.
-    pub async fn count_documents(
+    pub async fn count(
         &self,
         call: &Call,
         formation: (&str, &str),
         selection: Selection,
     ) -> Result<Reply<DocumentCounts>, Error> {
-        let (snapshot, place) = self.listable(call, formation).await?;
+        let (snapshot, place) = self.read_for_listing(call, formation).await?;
         let count = move |reader: &dyn Reader| {
             let (mut total, mut collections) = (DocumentCount::default(), BTreeMap::new());
             selection.scan(reader, &place, None, |key, document| {
@@ -109,13 +110,13 @@ impl Service {
         snapshot.read_long(count).await
     }
 
-    async fn listable(
+    async fn read_for_listing(
         &self,
         call: &Call,
         (org, app): (&str, &str),
     ) -> Result<(Snapshot, FormationRef), Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (place, snapshot) = (FormationRef::parse(org, app)?, self.read(call).await?);
+        let (place, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
         place.formation(&snapshot)?;
         Ok((snapshot, place))
     }

@@ -14,8 +14,10 @@ use peat_gateway_state::{Reader, query};
 use serde_json::value::RawValue;
 
 use super::access::{Operation, Resource, authorize};
+use super::audit::accesses::AccessLog;
 use super::formation_ref::FormationRef;
-use super::{Call, Error, Reply, Service};
+use super::store::Store;
+use super::{Call, Error, Reply};
 
 /// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,9 +50,20 @@ struct LoadedDocument<'r> {
     document: Automerge,
 }
 
-impl Service {
+/// Reads documents and their history.
+#[derive(Clone)]
+pub struct Documents {
+    store: Store,
+    access_log: AccessLog,
+}
+
+impl Documents {
+    pub(crate) fn new(store: Store, access_log: AccessLog) -> Self {
+        Self { store, access_log }
+    }
+
     /// Returns a document with its content.
-    pub async fn document(
+    pub async fn get(
         &self,
         call: &Call,
         org: &str,
@@ -73,11 +86,12 @@ impl Service {
         let (place, target) =
             (FormationRef::parse(org, app)?, format!("document/{org}/{app}/{key}"));
         let key = DocumentKey::parse(key).map_err(|_| Error::not_found("document", key))?;
-        let (snapshot, service, call) = (self.read(call).await?, self.clone(), call.clone());
+        let (snapshot, access_log, call) =
+            (self.store.read(call).await?, self.access_log.clone(), call.clone());
         let load = move |reader: &dyn Reader| {
             let stored = query::document_content(reader, &place.org, &place.app, &key)?
                 .ok_or_else(|| Error::not_found("document", key.as_str()))?;
-            service.note_access(
+            access_log.record(
                 &call,
                 reader,
                 Some(&place.org),

@@ -17,8 +17,8 @@ use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
 use super::tokens::{token_refused, usable_token};
-use super::{Applicant, Evidence, FormationRef, check_new_name, node_id, vouching};
-use crate::{Error, Kind, Reply, Service, Snapshot, unexpected};
+use super::{Applicant, Enrollment, Evidence, FormationRef, check_new_name, node_id, vouching};
+use crate::{Error, Kind, Reply, Snapshot, unexpected};
 
 /// A device's tier unless a token or an operator sets another.
 pub(super) const OPEN_TIER: Tier = Tier::Tactical;
@@ -76,11 +76,11 @@ enum Plan {
     Wait(Box<EnrollmentRequest>),
 }
 
-impl Service {
+impl Enrollment {
     /// Enrolls a device over HTTP, with proof of possession of its key.
     ///
     /// # Errors
-    /// Same as [`Service::enroll`], plus `proof_refused` and `proof_out_of_time`.
+    /// Same as [`Enrollment::enroll`], plus `proof_refused` and `proof_out_of_time`.
     pub async fn enroll_with_proof(
         &self,
         applicant: Applicant,
@@ -88,7 +88,8 @@ impl Service {
     ) -> Result<Reply<Admission>, Error> {
         let Applicant { org, app, node_id, key, .. } = &applicant;
         let claim = Claim::new(proof, Purpose::Enroll, (org, app), node_id, *key);
-        self.bounded(DeviceRequest::from(&applicant), self.admit(&applicant, Some(claim))).await
+        self.rate_limited(DeviceRequest::from(&applicant), self.admit(&applicant, Some(claim)))
+            .await
     }
 
     /// Enrolls a device, records its request, or returns an earlier decision. A certificate that is past two
@@ -99,7 +100,7 @@ impl Service {
     /// `token_required` and `token_refused`; `quota_exceeded`, `enrollment_quota_exceeded`,
     /// `too_many_requests`, `too_many_attempts`; `key_provider_unavailable`, which consumes nothing.
     pub async fn enroll(&self, applicant: Applicant) -> Result<Reply<Admission>, Error> {
-        self.bounded(DeviceRequest::from(&applicant), self.admit(&applicant, None)).await
+        self.rate_limited(DeviceRequest::from(&applicant), self.admit(&applicant, None)).await
     }
 
     /// Proposes a device's command. Rejections by `apply` remain in the audit log permanently, so a command from
@@ -108,11 +109,11 @@ impl Service {
         &self,
         envelope: &Envelope,
     ) -> Result<Reply<Outcome>, Error> {
-        if self.attempts.has_refused(&envelope.actor.source) {
-            let snapshot = self.read_newest(0).await?;
+        if self.limiter.has_refused(&envelope.actor.source) {
+            let snapshot = self.store.read_linearizable(0).await?;
             foresee(&snapshot, envelope)?;
         }
-        self.propose_envelope(envelope).await
+        self.store.propose_envelope(envelope).await
     }
 
     /// Decides an enrollment. `claim` is verified before any state is revealed or anything is signed.
@@ -129,20 +130,20 @@ impl Service {
             // Providers are always read from the latest state, so a local plan would be discarded.
             None
         } else {
-            self.prepare(&self.read_here().await?, &place, &node, applicant).ok()
+            self.prepare(&self.store.read_local().await?, &place, &node, applicant).ok()
         };
         let (plan, formation, sealed, index) = match local {
             Some(prepared @ (Plan::Issue(..), ..)) => prepared,
             _ => {
                 if let Some(claim) = claim.take() {
-                    self.busy.run(move |_| claim.check(unix_ms())).await?;
+                    self.cpu_pool.run(move |_| claim.check(unix_ms())).await?;
                 }
-                self.prepare(&self.read_newest(0).await?, &place, &node, applicant)?
+                self.prepare(&self.store.read_linearizable(0).await?, &place, &node, applicant)?
             }
         };
         match plan {
             Plan::Answer(certificate) => {
-                let (mesh, _) = self.sign(sealed, None, None).await?;
+                let (mesh, _) = self.authority.sign(sealed, None, None).await?;
                 Ok(Reply { value: enrolled(*certificate, mesh, &formation), index })
             }
             Plan::Renew(current) => {
@@ -152,7 +153,7 @@ impl Service {
                 Ok(renewed.map(|certificate| enrolled(certificate, mesh, &formation)))
             }
             Plan::Wait(request) => Ok(Reply { value: Admission::Waiting(request), index }),
-            Plan::Request(envelope) => self.request(&envelope).await,
+            Plan::Request(envelope) => self.record_request(&envelope).await,
             Plan::Issue(wanted, entitlement) => {
                 self.issue_to(applicant, (&place, formation, sealed), *wanted, entitlement, claim)
                     .await
@@ -161,12 +162,14 @@ impl Service {
                 let unapproved =
                     |slow_down| Ok(Reply { value: Admission::Unapproved { slow_down }, index });
                 let vouched =
-                    match Box::pin(self.vouched(&place, applicant, evidence, index)).await? {
+                    match Box::pin(self.verify_evidence(&place, applicant, evidence, index)).await?
+                    {
                         Polled::Done(vouched) => vouched,
                         Polled::Pending => return unapproved(false),
                         Polled::SlowDown => return unapproved(true),
                     };
-                let (allowance, entitlement) = self.judge(&place, &formation, vouched).await?;
+                let (allowance, entitlement) =
+                    self.apply_rules(&place, &formation, vouched).await?;
                 let usual_ms = formation.enrollment_settings().certificate_validity_ms;
                 let wanted = CertificateSpec {
                     subject: applicant.key,
@@ -200,7 +203,7 @@ impl Service {
             }
             _ => actor(applicant, "anonymous".to_owned()),
         };
-        let (mesh, signed) = self.sign(sealed, Some(wanted), claim).await?;
+        let (mesh, signed) = self.authority.sign(sealed, Some(wanted), claim).await?;
         let command = Command::IssueCertificate(IssueCertificate {
             org_id: place.org.clone(),
             app_id: place.app.clone(),
@@ -211,7 +214,7 @@ impl Service {
         let reply = self.propose_for_device(&envelope).await.map_err(as_device_sees_it)?;
         let formation = match formation.enrollment_settings().shares_secret {
             // An operator may have disabled sharing the secret since this node's earlier read.
-            true => place.formation(&self.read_since(reply.index).await?)?,
+            true => place.formation(&self.store.read_since(reply.index).await?)?,
             false => formation,
         };
         match reply.value {
@@ -241,8 +244,8 @@ impl Service {
     }
 
     /// Records that a device is pending operator approval.
-    async fn request(&self, envelope: &Envelope) -> Result<Reply<Admission>, Error> {
-        let reply = self.propose_envelope(envelope).await?;
+    async fn record_request(&self, envelope: &Envelope) -> Result<Reply<Admission>, Error> {
+        let reply = self.store.propose_envelope(envelope).await?;
         match reply.value {
             Outcome::EnrollmentRequest(request) => {
                 Ok(Reply { value: Admission::Waiting(request), index: reply.index })

@@ -38,7 +38,7 @@ pub enum Evidence {
     Certificate(Vec<CertificateDer<'static>>, Vec<u8>),
     /// A certificate chain for which the TLS handshake proved possession of the leaf key.
     Handshake(Vec<CertificateDer<'static>>),
-    /// A code from [`crate::Service::device_code_for_enrollment`].
+    /// A code from [`super::Enrollment::begin_device_code`].
     DeviceCode(String),
 }
 

@@ -14,8 +14,8 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::source_network;
 
 use super::tokens::usable_token;
-use super::{Applicant, FormationRef};
-use crate::{Error, Kind, Service};
+use super::{Applicant, Enrollment, FormationRef};
+use crate::{Error, Kind};
 
 /// The window over which rejections are counted.
 const WINDOW: Duration = Duration::from_secs(60);
@@ -115,21 +115,21 @@ pub(super) struct DeviceRequest<'a> {
     pub(super) applicant: Option<&'a Applicant>,
 }
 
-impl Service {
+impl Enrollment {
     /// Counts a device request that was rejected before it reached the service. Malformed and unsigned requests
     /// count the same as invalid tokens.
-    pub fn device_refused(&self, source: &str, org: &str) {
-        self.attempts.refused(source, org);
+    pub fn count_rejection(&self, source: &str, org: &str) {
+        self.limiter.refused(source, org);
     }
 
     /// Runs a device's request under the rate limits, and counts it if it is rejected.
-    pub(super) async fn bounded<T>(
+    pub(super) async fn rate_limited<T>(
         &self,
         asker: DeviceRequest<'_>,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let DeviceRequest { source, org, .. } = asker;
-        if let Err(too_many) = self.attempts.check(source, org)
+        if let Err(too_many) = self.limiter.check(source, org)
             && !self.is_known(&asker).await
         {
             return Err(too_many);
@@ -141,7 +141,7 @@ impl Service {
                 && error.retry_after_seconds().is_none()
         };
         if done.as_ref().is_err_and(refused) {
-            self.attempts.refused(source, org);
+            self.limiter.refused(source, org);
         }
         done
     }
@@ -150,12 +150,12 @@ impl Service {
     /// Possession of the key is verified later.
     async fn is_known(&self, asker: &DeviceRequest<'_>) -> bool {
         if let Some(applicant) = asker.applicant
-            && matches!(Box::pin(self.shows_signed_proof(applicant)).await, Ok(true))
+            && matches!(Box::pin(self.has_signed_credential(applicant)).await, Ok(true))
         {
             return true;
         }
         let Ok(place) = FormationRef::parse(asker.org, asker.app) else { return false };
-        let Ok(snapshot) = self.read_here().await else { return false };
+        let Ok(snapshot) = self.store.read_local().await else { return false };
         let now = unix_ms();
         let token = asker.applicant.and_then(|applicant| applicant.token.as_deref());
         if token.is_some_and(|shown| usable_token(&snapshot, &place, shown, now).is_ok()) {

@@ -2,7 +2,7 @@
 //! that formation are queued.
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_keys::{Binding, SecretKind};
+use peat_gateway_keys::{Binding, Keyring, SecretKind};
 use peat_gateway_mesh::certificate::Permissions;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::SignedCertificate;
@@ -13,7 +13,8 @@ use zeroize::Zeroizing;
 
 use super::proof::Claim;
 use super::{FormationRef, tier_on_wire};
-use crate::{Error, Service, Snapshot, binding, seal_domain};
+use crate::cpu_pool::CpuPool;
+use crate::{Error, Snapshot, binding, seal_domain};
 
 /// Certificates are backdated by this many ms, because a device's clock may be slow.
 pub(super) const BACKDATED_MS: u64 = 60_000;
@@ -69,7 +70,18 @@ impl EncryptedGenesis {
     }
 }
 
-impl Service {
+/// Signs certificates with the formations' root keys.
+#[derive(Clone)]
+pub(crate) struct Authority {
+    keyring: Keyring,
+    cpu_pool: CpuPool<GenesisCache>,
+}
+
+impl Authority {
+    pub(crate) fn new(keyring: Keyring, cpu_pool: CpuPool<GenesisCache>) -> Self {
+        Self { keyring, cpu_pool }
+    }
+
     /// Verifies the caller's claim, decrypts the genesis and signs the requested certificate. The genesis stays
     /// decrypted only while more signing requests are queued.
     ///
@@ -85,7 +97,7 @@ impl Service {
         self.keyring.keep_warm(&sealed.binding(), &sealed.genesis.envelope).await?;
         let keyring = self.keyring.clone();
         let runtime = tokio::runtime::Handle::current();
-        let signing = self.busy.run(move |desk| {
+        let signing = self.cpu_pool.run(move |desk| {
             claim.map_or(Ok(()), |claim| claim.check(unix_ms()))?;
             if desk.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
                 let (binding, mesh_id) = (sealed.binding(), &sealed.mesh_id);

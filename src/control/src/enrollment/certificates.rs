@@ -13,10 +13,13 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome, query};
 use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
-use super::{FormationRef, check_new_name, node_id, tier_from_wire, validity};
+use super::{
+    Authority, Enrollment, FormationRef, check_new_name, node_id, tier_from_wire, validity,
+};
 use crate::access::{Operation, Resource, authorize};
+use crate::store::Store;
 use crate::unit_checks::check_validity;
-use crate::{Call, Error, Page, Reply, Service, unexpected};
+use crate::{Call, Error, Page, Reply, unexpected};
 
 /// An operator's request to certify a key.
 #[derive(Clone, Debug)]
@@ -61,13 +64,24 @@ pub struct Revoking {
     pub key: Option<PublicKey>,
 }
 
-impl Service {
+/// Lists, issues and revokes device certificates on behalf of operators.
+#[derive(Clone)]
+pub struct Certificates {
+    store: Store,
+    authority: Authority,
+}
+
+impl Certificates {
+    pub(crate) fn new(store: Store, authority: Authority) -> Self {
+        Self { store, authority }
+    }
+
     /// Lists a formation's certificates, ordered by node ID, starting after `after`. Expired and revoked
     /// certificates remain listed for 30 days.
     ///
     /// # Errors
     /// `not_found` if the formation doesn't exist.
-    pub async fn certificates(
+    pub async fn list(
         &self,
         call: &Call,
         org: &str,
@@ -77,14 +91,14 @@ impl Service {
     ) -> Result<Reply<Page<Certificate>>, Error> {
         let asked = (call, Operation::ReadCertificate);
         let page = (after.map(MeshNodeId::from_trusted), limit);
-        self.page_of_formation(asked, (org, app), page, query::certificates).await
+        self.store.page_of_formation(asked, (org, app), page, query::certificates).await
     }
 
     /// Returns up to `limit` valid certificates that expire within the given time, soonest first.
     ///
     /// # Errors
     /// `not_found` if the formation doesn't exist.
-    pub async fn expiring_certificates(
+    pub async fn list_expiring(
         &self,
         call: &Call,
         org: &str,
@@ -94,7 +108,7 @@ impl Service {
     ) -> Result<Reply<Vec<Certificate>>, Error> {
         authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
         let place = FormationRef::parse(org, app)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         place.formation(&snapshot)?;
         let now = unix_ms();
         let until = now.saturating_add(within_ms);
@@ -107,7 +121,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn certificate(
+    pub async fn get(
         &self,
         call: &Call,
         org: &str,
@@ -116,7 +130,7 @@ impl Service {
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
         let place = FormationRef::parse(org, app)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         place.formation(&snapshot)?;
         let FormationRef { org, app } = &place;
         let node_id = MeshNodeId::from_trusted(node);
@@ -130,7 +144,7 @@ impl Service {
     /// # Errors
     /// `invalid_node_id`, `node_id_taken`, `key_taken`, `key_revoked`, `quota_exceeded`,
     /// `formation_suspended`, `key_provider_unavailable`.
-    pub async fn issue_certificate(
+    pub async fn issue(
         &self,
         call: &Call,
         org: &str,
@@ -142,7 +156,7 @@ impl Service {
         let node_id = node_id(&new.node_id)?;
         check_validity("/certificate_validity_ms", new.validity_ms)?;
         let (validity_ms, sealed) = {
-            let snapshot = self.read_newest(call.consistency.min_index).await?;
+            let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
             let formation = place.formation(&snapshot)?;
             let FormationRef { org, app } = &place;
             let present = query::certificate(snapshot.reader(), org, app, &node_id)?;
@@ -155,17 +169,17 @@ impl Service {
         };
         let NewCertificate { key: subject, tier, permissions, .. } = new;
         let wanted = CertificateSpec { subject, node_id, tier, permissions, validity_ms };
-        let (_, signed) = self.sign(sealed, Some(wanted), None).await?;
+        let (_, signed) = self.authority.sign(sealed, Some(wanted), None).await?;
         let signed = signed.ok_or_else(|| Error::internal("nothing was signed"))?;
         let command = issue(place, signed, Entitlement::Operator);
-        certificate(self.propose(call, command).await?)
+        certificate(self.store.propose(call, command).await?)
     }
 
     /// Registers a certificate that was signed in the field by a device with the enroll permission.
     ///
     /// # Errors
-    /// `invalid_certificate`, `issuer_refused`, and the errors of [`Service::issue_certificate`].
-    pub async fn register_certificate(
+    /// `invalid_certificate`, `issuer_refused`, and the errors of [`Certificates::issue`].
+    pub async fn register(
         &self,
         call: &Call,
         org: &str,
@@ -177,7 +191,7 @@ impl Service {
         let found = read(&encoded)?;
         let claims = found.claims();
         let mesh_id = {
-            let snapshot = self.read_newest(call.consistency.min_index).await?;
+            let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
             place.formation(&snapshot)?.mesh_id
         };
         if claims.mesh_id != mesh_id {
@@ -196,16 +210,63 @@ impl Service {
             encoded: found.encode(),
         };
         let command = issue(place, signed, Entitlement::Delegate);
-        certificate(self.propose(call, command).await?)
+        certificate(self.store.propose(call, command).await?)
     }
 
+    /// Permanently revokes a device's certificate and key, or ejects a key that is already revoked. Returns the
+    /// certificate (`None` if the node ID belongs to another key) and the number of other certificates revoked.
+    ///
+    /// # Errors
+    /// `not_found`, `certificate_revoked`, `invalid_reason`; `node_id_taken` if the key to eject is ambiguous.
+    pub async fn revoke(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        node: &str,
+        revoking: Revoking,
+    ) -> Result<Reply<(Option<Certificate>, u32)>, Error> {
+        authorize(&call.caller, Operation::RevokeCertificate, Resource::Formation(org, app))?;
+        let FormationRef { org: org_id, app: app_id } = FormationRef::parse(org, app)?;
+        let node_id = MeshNodeId::from_trusted(node);
+        let Revoking { reason, eject, key: subject } = revoking;
+        let command = RevokeCertificate { org_id, app_id, node_id, reason, eject, subject };
+        let reply = self.store.propose(call, Command::RevokeCertificate(command)).await?;
+        match reply.value {
+            Outcome::Revoked { certificate, others } => {
+                let certificate = certificate.map(|certificate| *certificate);
+                Ok(Reply { value: (certificate, others), index: reply.index })
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Lists a formation's revoked keys, starting after `after`.
+    ///
+    /// # Errors
+    /// `not_found` if the formation doesn't exist.
+    pub async fn list_revocations(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<Reply<Page<Revocation>>, Error> {
+        let asked = (call, Operation::ReadCertificate);
+        let page = (after.and_then(PublicKey::from_hex), limit);
+        self.store.page_of_formation(asked, (org, app), page, query::revocations).await
+    }
+}
+
+impl Enrollment {
     /// Renews a certificate for the holder of its key, once two thirds of its lifetime have passed. An early or
     /// repeated request returns the newest existing certificate and writes nothing.
     ///
     /// # Errors
     /// `invalid_certificate`, `proof_refused`, `proof_out_of_time`, `not_found`, `certificate_revoked`,
     /// `certificate_expired`, `too_many_attempts`, `key_provider_unavailable`.
-    pub async fn renew_certificate(&self, renewal: Renewal) -> Result<Reply<Certificate>, Error> {
+    pub async fn renew(&self, renewal: Renewal) -> Result<Reply<Certificate>, Error> {
         let Renewal { org, app, certificate, source, .. } = &renewal;
         // A malformed certificate has no key, and `renew` rejects it.
         let presented = MeshCertificate::decode(certificate).ok();
@@ -213,20 +274,20 @@ impl Service {
         let key = PublicKey(claims.map_or([0; 32], |claims| claims.subject_key));
         let node_id = claims.map_or("", |claims| claims.node_id.as_str());
         let asker = DeviceRequest { source, org, app, node_id, key, applicant: None };
-        self.bounded(asker, self.renew(&renewal)).await
+        self.rate_limited(asker, self.verify_and_renew(&renewal)).await
     }
 
-    async fn renew(&self, renewal: &Renewal) -> Result<Reply<Certificate>, Error> {
+    async fn verify_and_renew(&self, renewal: &Renewal) -> Result<Reply<Certificate>, Error> {
         let Renewal { org, app, certificate: encoded, proof, source, request_id } = renewal;
         let place = FormationRef::parse(org, app)?;
         let presented = read(encoded)?;
         let claims = presented.claims();
         let key = PublicKey(claims.subject_key);
         let claim = Claim::new(proof, Purpose::Renew, (org, app), &claims.node_id, key);
-        self.busy.run(move |_| claim.check(unix_ms())).await?;
+        self.cpu_pool.run(move |_| claim.check(unix_ms())).await?;
         let node = node_id(&claims.node_id)?;
         let (formation, current, sealed, index) = {
-            let snapshot = self.read_newest(0).await?;
+            let snapshot = self.store.read_linearizable(0).await?;
             let formation = place.formation(&snapshot)?;
             let current = query::certificate(snapshot.reader(), &place.org, &place.app, &node)?
                 .filter(|current| current.subject == key)
@@ -252,7 +313,8 @@ impl Service {
         current: Certificate,
         (source, request_id): (&str, &str),
     ) -> Result<(Mesh, Reply<Certificate>), Error> {
-        let validity_ms = validity::of_renewal(&self.read_here().await?, formation, &current)?;
+        let validity_ms =
+            validity::of_renewal(&self.store.read_local().await?, formation, &current)?;
         let Certificate { subject, node_id, tier, permissions, serial, .. } = current;
         let actor = Actor {
             principal: format!("device/{node_id}"),
@@ -261,7 +323,7 @@ impl Service {
             method: None,
         };
         let wanted = CertificateSpec { subject, node_id, tier, permissions, validity_ms };
-        let (mesh, signed) = self.sign(sealed, Some(wanted), None).await?;
+        let (mesh, signed) = self.authority.sign(sealed, Some(wanted), None).await?;
         let command = Command::RenewCertificate(RenewCertificate {
             org_id: place.org,
             app_id: place.app,
@@ -270,51 +332,6 @@ impl Service {
         });
         let renewed = self.propose_for_device(&Envelope::new(actor, command)).await?;
         Ok((mesh, certificate(renewed)?))
-    }
-
-    /// Permanently revokes a device's certificate and key, or ejects a key that is already revoked. Returns the
-    /// certificate (`None` if the node ID belongs to another key) and the number of other certificates revoked.
-    ///
-    /// # Errors
-    /// `not_found`, `certificate_revoked`, `invalid_reason`; `node_id_taken` if the key to eject is ambiguous.
-    pub async fn revoke_certificate(
-        &self,
-        call: &Call,
-        org: &str,
-        app: &str,
-        node: &str,
-        revoking: Revoking,
-    ) -> Result<Reply<(Option<Certificate>, u32)>, Error> {
-        authorize(&call.caller, Operation::RevokeCertificate, Resource::Formation(org, app))?;
-        let FormationRef { org: org_id, app: app_id } = FormationRef::parse(org, app)?;
-        let node_id = MeshNodeId::from_trusted(node);
-        let Revoking { reason, eject, key: subject } = revoking;
-        let command = RevokeCertificate { org_id, app_id, node_id, reason, eject, subject };
-        let reply = self.propose(call, Command::RevokeCertificate(command)).await?;
-        match reply.value {
-            Outcome::Revoked { certificate, others } => {
-                let certificate = certificate.map(|certificate| *certificate);
-                Ok(Reply { value: (certificate, others), index: reply.index })
-            }
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    /// Lists a formation's revoked keys, starting after `after`.
-    ///
-    /// # Errors
-    /// `not_found` if the formation doesn't exist.
-    pub async fn revocations(
-        &self,
-        call: &Call,
-        org: &str,
-        app: &str,
-        after: Option<&str>,
-        limit: usize,
-    ) -> Result<Reply<Page<Revocation>>, Error> {
-        let asked = (call, Operation::ReadCertificate);
-        let page = (after.and_then(PublicKey::from_hex), limit);
-        self.page_of_formation(asked, (org, app), page, query::revocations).await
     }
 }
 

@@ -8,17 +8,28 @@ use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentRequest, Formation}
 use peat_gateway_state::{Reader, query};
 
 use crate::reach::{Bookmark, Reach};
-use crate::{Call, Error, Operation, Page, Reply, Service};
+use crate::store::Store;
+use crate::{Call, Error, Operation, Page, Reply};
 
 /// An enrollment request with its organization and formation.
 pub type PlacedRequest = (OrgId, AppId, EnrollmentRequest);
 
-impl Service {
+/// Lists and counts enrollment requests across formations.
+#[derive(Clone)]
+pub struct Inbox {
+    store: Store,
+}
+
+impl Inbox {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Lists enrollment requests, ordered by organization, formation and key, starting after `after`.
     ///
     /// # Errors
     /// The caller isn't allowed to read any enrollment request in the requested scope.
-    pub async fn inbox(
+    pub async fn list(
         &self,
         call: &Call,
         reach: Reach,
@@ -27,58 +38,63 @@ impl Service {
         limit: usize,
     ) -> Result<Reply<Page<PlacedRequest>>, Error> {
         reach.authorize(&call.caller, Operation::ReadEnrollment)?;
-        self.read_at_length(call, move |reader, caller| {
-            let is_wanted = |request: &EnrollmentRequest| {
-                state
-                    .is_none_or(|state| request.denied.is_some() == (state == RequestState::Denied))
-            };
-            let mut found = Vec::new();
-            for formation in reach.formations(reader, caller, Operation::ReadEnrollment)? {
-                let Formation { org_id, app_id, .. } = &formation;
-                let order = (org_id, app_id).cmp(&(&after.org, &after.app));
-                if order.is_ge() && found.len() <= limit {
-                    let last = PublicKey::from_hex(&after.id).filter(|_| order.is_eq());
-                    let wanted = requests(reader, &formation, last)?.into_iter().filter(is_wanted);
-                    found.extend(wanted.map(|request| (org_id.clone(), app_id.clone(), request)));
+        self.store
+            .read_blocking(call, move |reader, caller| {
+                let is_wanted = |request: &EnrollmentRequest| {
+                    state.is_none_or(|state| {
+                        request.denied.is_some() == (state == RequestState::Denied)
+                    })
+                };
+                let mut found = Vec::new();
+                for formation in reach.formations(reader, caller, Operation::ReadEnrollment)? {
+                    let Formation { org_id, app_id, .. } = &formation;
+                    let order = (org_id, app_id).cmp(&(&after.org, &after.app));
+                    if order.is_ge() && found.len() <= limit {
+                        let last = PublicKey::from_hex(&after.id).filter(|_| order.is_eq());
+                        let wanted =
+                            requests(reader, &formation, last)?.into_iter().filter(is_wanted);
+                        found.extend(
+                            wanted.map(|request| (org_id.clone(), app_id.clone(), request)),
+                        );
+                    }
                 }
-            }
-            Ok(Page::cut(found, limit))
-        })
-        .await
+                Ok(Page::cut(found, limit))
+            })
+            .await
     }
 
     /// Counts the requests of each formation.
     ///
     /// # Errors
     /// The caller isn't allowed to read any enrollment request in the requested scope.
-    pub async fn inbox_counts(
-        &self,
-        call: &Call,
-        reach: Reach,
-    ) -> Result<Reply<InboxCounts>, Error> {
+    pub async fn count(&self, call: &Call, reach: Reach) -> Result<Reply<InboxCounts>, Error> {
         reach.authorize(&call.caller, Operation::ReadEnrollment)?;
-        self.read_at_length(call, move |reader, caller| {
-            let mut counts = InboxCounts::default();
-            for formation in reach.formations(reader, caller, Operation::ReadEnrollment)? {
-                let all = requests(reader, &formation, None)?;
-                if all.is_empty() && formation.enrollment_policy != EnrollmentPolicy::Strict {
-                    continue;
+        self.store
+            .read_blocking(call, move |reader, caller| {
+                let mut counts = InboxCounts::default();
+                for formation in reach.formations(reader, caller, Operation::ReadEnrollment)? {
+                    let all = requests(reader, &formation, None)?;
+                    if all.is_empty() && formation.enrollment_policy != EnrollmentPolicy::Strict {
+                        continue;
+                    }
+                    let (waiting, denied): (Vec<_>, Vec<_>) =
+                        all.iter().partition(|request| request.denied.is_none());
+                    counts.waiting += waiting.len();
+                    counts.denied += denied.len();
+                    counts.formations.push(FormationInbox {
+                        org_id: formation.org_id.to_string(),
+                        app_id: formation.app_id.to_string(),
+                        waiting: waiting.len(),
+                        denied: denied.len(),
+                        oldest_requested_at: waiting
+                            .iter()
+                            .map(|request| request.requested_at)
+                            .min(),
+                    });
                 }
-                let (waiting, denied): (Vec<_>, Vec<_>) =
-                    all.iter().partition(|request| request.denied.is_none());
-                counts.waiting += waiting.len();
-                counts.denied += denied.len();
-                counts.formations.push(FormationInbox {
-                    org_id: formation.org_id.to_string(),
-                    app_id: formation.app_id.to_string(),
-                    waiting: waiting.len(),
-                    denied: denied.len(),
-                    oldest_requested_at: waiting.iter().map(|request| request.requested_at).min(),
-                });
-            }
-            Ok(counts)
-        })
-        .await
+                Ok(counts)
+            })
+            .await
     }
 }
 

@@ -35,10 +35,13 @@ pub mod tokens;
 mod validity;
 pub mod vouching;
 
+use std::sync::Arc;
+
 pub use admission::{Admission, Enrolled};
 pub use applicant::{Applicant, Evidence, Vouching};
-pub(super) use attempts::EnrollmentLimiter;
-pub(super) use authority::GenesisCache;
+use attempts::EnrollmentLimiter;
+pub(super) use authority::{Authority, GenesisCache};
+pub use gateway_certificate::GatewayCertificates;
 pub(super) use rule_set::RuleSetCache;
 
 use peat_gateway_api_types::invisible_chars::is_hidden;
@@ -47,7 +50,33 @@ use peat_gateway_state::ids::MeshNodeId;
 use peat_gateway_state::record::Tier;
 
 use super::Error;
+use super::cpu_pool::CpuPool;
 use super::formation_ref::FormationRef;
+use super::providers::Providers;
+use super::store::Store;
+
+/// Handles the requests of devices: enrollment and renewal.
+#[derive(Clone)]
+pub struct Enrollment {
+    store: Store,
+    authority: Authority,
+    providers: Providers,
+    rule_sets: Arc<RuleSetCache>,
+    cpu_pool: CpuPool<GenesisCache>,
+    limiter: Arc<EnrollmentLimiter>,
+}
+
+impl Enrollment {
+    pub(crate) fn new(
+        store: Store,
+        authority: Authority,
+        providers: Providers,
+        rule_sets: Arc<RuleSetCache>,
+        cpu_pool: CpuPool<GenesisCache>,
+    ) -> Self {
+        Self { store, authority, providers, rule_sets, cpu_pool, limiter: Arc::default() }
+    }
+}
 
 fn node_id(text: &str) -> Result<MeshNodeId, Error> {
     MeshNodeId::parse(text)

@@ -8,13 +8,14 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{Certificate, EnrollmentRequest, Tier};
 use peat_gateway_state::{Command, Outcome, codec, query};
 
-use super::FormationRef;
 use super::admission::OPEN_TIER;
 use super::authority::{CertificateSpec, EncryptedGenesis};
 use super::certificates::certificate;
+use super::{Authority, FormationRef};
 use crate::access::{Operation, Resource, authorize};
+use crate::store::Store;
 use crate::unit_checks::check_validity;
-use crate::{Call, Error, Kind, Page, Reply, Service, Snapshot, unexpected};
+use crate::{Call, Error, Kind, Page, Reply, Snapshot, unexpected};
 
 /// The terms of an operator's approval. Only the node ID comes from the device's request, and it must match
 /// the one that the operator reviewed.
@@ -30,12 +31,23 @@ pub struct Approval {
     pub validity_ms: Option<u64>,
 }
 
-impl Service {
+/// Lists, approves and denies a formation's pending devices.
+#[derive(Clone)]
+pub struct EnrollmentRequests {
+    store: Store,
+    authority: Authority,
+}
+
+impl EnrollmentRequests {
+    pub(crate) fn new(store: Store, authority: Authority) -> Self {
+        Self { store, authority }
+    }
+
     /// Lists a formation's pending and denied devices, ordered by key, starting after `after`.
     ///
     /// # Errors
     /// `not_found` if the formation doesn't exist.
-    pub async fn enrollment_requests(
+    pub async fn list(
         &self,
         call: &Call,
         org: &str,
@@ -45,7 +57,7 @@ impl Service {
     ) -> Result<Reply<Page<EnrollmentRequest>>, Error> {
         let asked = (call, Operation::ReadEnrollment);
         let page = (after.and_then(PublicKey::from_hex), limit);
-        self.page_of_formation(asked, (org, app), page, query::enrollment_requests).await
+        self.store.page_of_formation(asked, (org, app), page, query::enrollment_requests).await
     }
 
     /// Admits a pending device. The device's next request returns the certificate.
@@ -53,7 +65,7 @@ impl Service {
     /// # Errors
     /// `request_not_found`; `precondition_failed` if the request has a different node ID; `quota_exceeded`,
     /// `node_id_taken`, `key_provider_unavailable`.
-    pub async fn approve_enrollment(
+    pub async fn approve(
         &self,
         call: &Call,
         org: &str,
@@ -66,7 +78,7 @@ impl Service {
         let subject = public_key(key)?;
         check_validity("/certificate_validity_ms", approval.validity_ms)?;
         let (wanted, sealed) = {
-            let snapshot = self.read_newest(call.consistency.min_index).await?;
+            let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
             let formation = place.formation(&snapshot)?;
             let FormationRef { org, app } = &place;
             let request = query::enrollment_request(snapshot.reader(), org, app, &subject)?;
@@ -98,21 +110,21 @@ impl Service {
             };
             (wanted, EncryptedGenesis::of(&place, &formation, &snapshot)?)
         };
-        let (_, signed) = self.sign(sealed, Some(wanted), None).await?;
+        let (_, signed) = self.authority.sign(sealed, Some(wanted), None).await?;
         let command = Command::IssueCertificate(IssueCertificate {
             org_id: place.org,
             app_id: place.app,
             certificate: signed.ok_or_else(|| Error::internal("nothing was signed"))?,
             entitlement: Entitlement::Request,
         });
-        certificate(self.propose(call, command).await?)
+        certificate(self.store.propose(call, command).await?)
     }
 
     /// Denies a pending device. The device's requests return the denial for 7 days.
     ///
     /// # Errors
     /// `request_not_found`, `invalid_reason`.
-    pub async fn deny_enrollment(
+    pub async fn deny(
         &self,
         call: &Call,
         org: &str,
@@ -132,7 +144,7 @@ impl Service {
     ///
     /// # Errors
     /// `request_not_found`, `too_many_requests`, `version_not_enabled`.
-    pub async fn reopen_enrollment(
+    pub async fn reopen(
         &self,
         call: &Call,
         org: &str,
@@ -150,7 +162,7 @@ impl Service {
         call: &Call,
         command: Command,
     ) -> Result<Reply<EnrollmentRequest>, Error> {
-        let reply = self.propose(call, command).await?;
+        let reply = self.store.propose(call, command).await?;
         match reply.value {
             Outcome::EnrollmentRequest(value) => Ok(Reply { value: *value, index: reply.index }),
             other => Err(unexpected(&other)),

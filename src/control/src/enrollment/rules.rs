@@ -1,18 +1,22 @@
 //! Changing, reading and simulating admission rules.
 
+use std::sync::Arc;
+
 use peat_gateway_identity::Claims;
 use peat_gateway_state::command::{ChangeRule, RuleChange};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::RuleTerms;
 use peat_gateway_state::{Command, Outcome};
 
-use super::FormationRef;
 use super::rule_set::RuleInput;
 pub use super::rule_set::{Rule, Verdict};
+use super::{FormationRef, GenesisCache, RuleSetCache};
 use crate::access::{Operation, Resource, authorize};
-use crate::providers::{DeviceProviders, Proof};
+use crate::cpu_pool::CpuPool;
+use crate::providers::{DeviceProviders, Proof, Providers};
+use crate::store::Store;
 use crate::unit_checks::check_validity;
-use crate::{Call, Error, Kind, Reply, Service, existing_organization, org_id, unexpected};
+use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
 
 /// The input of a simulation of admission rules.
 pub enum Specimen {
@@ -39,18 +43,36 @@ pub struct Simulation {
     pub verdicts: Vec<(Rule, Verdict)>,
 }
 
-impl Service {
+/// Manages and simulates admission rules.
+#[derive(Clone)]
+pub struct Rules {
+    store: Store,
+    providers: Providers,
+    rule_sets: Arc<RuleSetCache>,
+    cpu_pool: CpuPool<GenesisCache>,
+}
+
+impl Rules {
+    pub(crate) fn new(
+        store: Store,
+        providers: Providers,
+        rule_sets: Arc<RuleSetCache>,
+        cpu_pool: CpuPool<GenesisCache>,
+    ) -> Self {
+        Self { store, providers, rule_sets, cpu_pool }
+    }
+
     /// Returns all of an organization's rules in evaluation order.
     ///
     /// # Errors
     /// `not_found` if the organization doesn't exist.
-    pub async fn rules(&self, call: &Call, org: &str) -> Result<Reply<Vec<Rule>>, Error> {
+    pub async fn list(&self, call: &Call, org: &str) -> Result<Reply<Vec<Rule>>, Error> {
         authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         existing_organization(&snapshot, &org)?;
         Ok(Reply {
-            value: self.rulebooks.of(&snapshot, &org)?.rules.clone(),
+            value: self.rule_sets.of(&snapshot, &org)?.rules.clone(),
             index: snapshot.index(),
         })
     }
@@ -59,8 +81,8 @@ impl Service {
     ///
     /// # Errors
     /// `not_found` if the organization or rule doesn't exist.
-    pub async fn rule(&self, call: &Call, org: &str, id: &str) -> Result<Reply<Rule>, Error> {
-        let Reply { value: rules, index } = self.rules(call, org).await?;
+    pub async fn get(&self, call: &Call, org: &str, id: &str) -> Result<Reply<Rule>, Error> {
+        let Reply { value: rules, index } = self.list(call, org).await?;
         let rule = rules.into_iter().find(|rule| rule.stored.id.id == id);
         Ok(Reply { value: rule.ok_or_else(|| Error::not_found("admission rule", id))?, index })
     }
@@ -69,7 +91,7 @@ impl Service {
     ///
     /// # Errors
     /// The errors listed on [`ChangeRule`]; `implausible_value`.
-    pub async fn put_rule(
+    pub async fn put(
         &self,
         call: &Call,
         org: &str,
@@ -85,8 +107,7 @@ impl Service {
             Some(id) => (id.to_owned(), RuleChange::Replace(terms)),
             None => (ulid::Ulid::generate().to_string(), RuleChange::Create(terms)),
         };
-        let Reply { value, index } =
-            self.change_rule(call, org, &id, change, expected_revision).await?;
+        let Reply { value, index } = self.change(call, org, &id, change, expected_revision).await?;
         match value {
             Outcome::Rule(rule) => Ok(Reply { value: Rule::parse(*rule)?, index }),
             other => Err(unexpected(&other)),
@@ -97,17 +118,17 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`.
-    pub async fn delete_rule(
+    pub async fn delete(
         &self,
         call: &Call,
         org: &str,
         id: &str,
         expected_revision: Option<u64>,
     ) -> Result<Reply<()>, Error> {
-        Ok(self.change_rule(call, org, id, RuleChange::Delete, expected_revision).await?.map(drop))
+        Ok(self.change(call, org, id, RuleChange::Delete, expected_revision).await?.map(drop))
     }
 
-    async fn change_rule(
+    async fn change(
         &self,
         call: &Call,
         org: &str,
@@ -119,14 +140,14 @@ impl Service {
         let rule_id =
             ScopedId::new(None, id).map_err(|_| Error::not_found("admission rule", id))?.id;
         let command = ChangeRule { org_id: org_id(org)?, rule_id, change, expected_revision };
-        self.propose(call, Command::ChangeRule(command)).await
+        self.store.propose(call, Command::ChangeRule(command)).await
     }
 
     /// Evaluates every rule against a credential or plain claims. Nothing is stored or consumed.
     ///
     /// # Errors
     /// `not_found` if the formation doesn't exist; `provider_unavailable`.
-    pub async fn simulate_rules(
+    pub async fn simulate(
         &self,
         call: &Call,
         (org, app): (&str, &str),
@@ -136,15 +157,15 @@ impl Service {
         authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
         let place = FormationRef::parse(org, app)?;
         let (rulebook, index) = {
-            let snapshot = self.read(call).await?;
+            let snapshot = self.store.read(call).await?;
             place.formation(&snapshot)?;
-            (self.rulebooks.of(&snapshot, &place.org)?, snapshot.index())
+            (self.rule_sets.of(&snapshot, &place.org)?, snapshot.index())
         };
         let among =
             DeviceProviders { org: &place.org, idp_id: idp_id.as_deref(), min_index: index };
         let (name, idp_id, claims) = match specimen {
             Specimen::Claims(claims) => (None, idp_id, claims),
-            Specimen::Proof(proof) => match self.vouch(among, &proof).await {
+            Specimen::Proof(proof) => match self.providers.verify(among, &proof).await {
                 Ok(vouched) => (
                     Some(vouched.identity.name),
                     Some(vouched.provider.id),
@@ -165,6 +186,6 @@ impl Service {
                 rulebook.rules.iter().map(|rule| (rule.clone(), rule.verdict(case))).collect();
             Simulation { refusal: None, name, idp_id, claims, deciding, verdicts }
         };
-        Ok(Reply { value: self.busy.run(move |_| Ok(simulate())).await?, index })
+        Ok(Reply { value: self.cpu_pool.run(move |_| Ok(simulate())).await?, index })
     }
 }

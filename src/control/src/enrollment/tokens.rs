@@ -11,10 +11,9 @@ use zeroize::Zeroizing;
 
 use super::FormationRef;
 use crate::access::{Operation, Resource, authorize};
+use crate::store::Store;
 use crate::unit_checks::{check_end, check_validity};
-use crate::{
-    Call, Error, Kind, Page, Reply, Service, Snapshot, existing_organization, org_id, unexpected,
-};
+use crate::{Call, Error, Kind, Page, Reply, Snapshot, existing_organization, org_id, unexpected};
 
 /// The prefix of every token, which lets secret scanners detect leaks in repositories and logs.
 pub(super) const PREFIX: &str = "peat_";
@@ -72,12 +71,22 @@ fn hash(secret: &str) -> Hash32 {
     Hash32(Sha256::digest(secret.as_bytes()).into())
 }
 
-impl Service {
+/// Manages enrollment tokens.
+#[derive(Clone)]
+pub struct EnrollmentTokens {
+    store: Store,
+}
+
+impl EnrollmentTokens {
+    pub(crate) fn new(store: Store) -> Self {
+        Self { store }
+    }
+
     /// Creates a token. Only this response contains the secret.
     ///
     /// # Errors
     /// `organization_not_found`, `formation_not_found`, `invalid_token`, `implausible_value`, `quota_exceeded`.
-    pub async fn create_token(
+    pub async fn create(
         &self,
         call: &Call,
         org: &str,
@@ -105,7 +114,7 @@ impl Service {
             permissions: new.permissions,
             certificate_validity_ms: new.certificate_validity_ms,
         });
-        let reply = token(self.propose(call, command).await?)?;
+        let reply = token(self.store.propose(call, command).await?)?;
         Ok(reply.map(|token| {
             let ours = token.secret_hash == secret_hash;
             let secret =
@@ -118,7 +127,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found` if the formation doesn't exist.
-    pub async fn tokens(
+    pub async fn list(
         &self,
         call: &Call,
         org: &str,
@@ -128,14 +137,14 @@ impl Service {
     ) -> Result<Reply<Page<EnrollmentToken>>, Error> {
         let asked = (call, Operation::ReadToken);
         let page = (after.map(TokenId::from_trusted), limit);
-        self.page_of_formation(asked, (org, app), page, query::tokens).await
+        self.store.page_of_formation(asked, (org, app), page, query::tokens).await
     }
 
     /// Returns a token, without its secret.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn token(
+    pub async fn get(
         &self,
         call: &Call,
         org: &str,
@@ -143,7 +152,7 @@ impl Service {
     ) -> Result<Reply<EnrollmentToken>, Error> {
         self.authorize_for_token(call, Operation::ReadToken, org, token).await?;
         let (org, token_id) = (org_id(org)?, token_id(token)?);
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         existing_organization(&snapshot, &org)?;
         let value = query::token(snapshot.reader(), &org, &token_id)?
             .ok_or_else(|| Error::not_found("token", token))?;
@@ -154,7 +163,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn revoke_token(
+    pub async fn revoke(
         &self,
         call: &Call,
         org: &str,
@@ -162,17 +171,17 @@ impl Service {
     ) -> Result<Reply<EnrollmentToken>, Error> {
         self.authorize_for_token(call, Operation::RevokeToken, org, id).await?;
         let command = RevokeToken { org_id: org_id(org)?, token_id: token_id(id)? };
-        token(self.propose(call, Command::RevokeToken(command)).await?)
+        token(self.store.propose(call, Command::RevokeToken(command)).await?)
     }
 
     /// Deletes a token.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn delete_token(&self, call: &Call, org: &str, id: &str) -> Result<Reply<()>, Error> {
+    pub async fn delete(&self, call: &Call, org: &str, id: &str) -> Result<Reply<()>, Error> {
         self.authorize_for_token(call, Operation::DeleteToken, org, id).await?;
         let command = DeleteToken { org_id: org_id(org)?, token_id: token_id(id)? };
-        let reply = self.propose(call, Command::DeleteToken(command)).await?;
+        let reply = self.store.propose(call, Command::DeleteToken(command)).await?;
         Ok(reply.map(|_| ()))
     }
 
@@ -188,7 +197,7 @@ impl Service {
         let own = call.caller.formations(operation, org);
         if !own.is_empty() {
             let token =
-                query::token(self.read(call).await?.reader(), &org_id(org)?, &token_id(id)?)?;
+                query::token(self.store.read(call).await?.reader(), &org_id(org)?, &token_id(id)?)?;
             // Allow a missing token: either the result is "not found", or this is a retry of its deletion.
             if token.is_none_or(|token| own.contains(&token.app_id)) {
                 return Ok(());

@@ -18,9 +18,9 @@ use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 
 use super::rule_set::RuleInput;
-use super::{Applicant, Evidence, FormationRef, Vouching, tokens};
+use super::{Applicant, Enrollment, Evidence, FormationRef, Vouching, tokens};
 use crate::providers::{DeviceProviders, Proof, Vouched};
-use crate::{Error, Kind, Reply, Service, Snapshot};
+use crate::{Error, Kind, Reply, Snapshot};
 
 /// Returns whether an applicant presents a credential that only an identity provider could have issued.
 pub(super) fn shows_foreign_proof(applicant: &Applicant) -> bool {
@@ -54,23 +54,23 @@ pub(super) fn evidence(
     })
 }
 
-impl Service {
+impl Enrollment {
     /// Requests a device code from the organization's provider, for a person to approve elsewhere (RFC 8628).
     ///
     /// # Errors
     /// `not_found`, `policy_forbids`, `too_many_attempts`, `provider_unavailable`.
-    pub async fn device_code_for_enrollment(
+    pub async fn begin_device_code(
         &self,
         source: &str,
         (org, app): (&str, &str),
         idp_id: Option<&str>,
     ) -> Result<Reply<DeviceCode>, Error> {
         // This is unauthenticated and each code loads the provider, so codes are rate-limited like rejections.
-        self.attempts.check(source, org)?;
-        self.attempts.refused(source, org);
+        self.limiter.check(source, org)?;
+        self.limiter.refused(source, org);
         let place = FormationRef::parse(org, app)?;
         let (formation, index) = {
-            let snapshot = self.read_newest(0).await?;
+            let snapshot = self.store.read_linearizable(0).await?;
             (place.formation(&snapshot)?, snapshot.index())
         };
         if formation.enrollment_policy == EnrollmentPolicy::Strict {
@@ -78,12 +78,12 @@ impl Service {
             return Err(Error::new(Kind::Conflict, code::POLICY_FORBIDS, detail));
         }
         let among = DeviceProviders { org: &place.org, idp_id, min_index: index };
-        Ok(Reply { value: self.begin_device_code(among).await?, index })
+        Ok(Reply { value: self.providers.begin_device_code(among).await?, index })
     }
 
     /// Resolves the identity in a credential, using the providers as of `min_index` or later. Only a device code
     /// can be pending.
-    pub(super) async fn vouched(
+    pub(super) async fn verify_evidence(
         &self,
         place: &FormationRef,
         applicant: &Applicant,
@@ -95,46 +95,46 @@ impl Service {
             DeviceProviders { org: &place.org, idp_id: vouching.idp_id.as_deref(), min_index };
         let proof = match evidence {
             Evidence::DeviceCode(code) => {
-                return self.poll_device_code(among, &code).await;
+                return self.providers.poll_device_code(among, &code).await;
             }
             Evidence::Token(token) => Proof::Token(token),
             Evidence::Assertion(assertion) => Proof::Assertion(assertion),
             Evidence::Handshake(chain) => Proof::Certificate(chain),
             Evidence::Certificate(chain, signature) => {
                 let statement = vouching_statement(org, app, key, node_id);
-                self.busy.run(move |_| possessed(chain, &statement, &signature)).await?
+                self.cpu_pool.run(move |_| possessed(chain, &statement, &signature)).await?
             }
         };
-        self.vouch(among, &proof).await.map(Polled::Done)
+        self.providers.verify(among, &proof).await.map(Polled::Done)
     }
 
     /// Returns whether an applicant presents a credential with a valid provider signature. Credentials that only
     /// the provider itself can validate don't count.
-    pub(super) async fn shows_signed_proof(&self, applicant: &Applicant) -> Result<bool, Error> {
+    pub(super) async fn has_signed_credential(&self, applicant: &Applicant) -> Result<bool, Error> {
         let place = FormationRef::parse(&applicant.org, &applicant.app)?;
         let found = {
-            let snapshot = self.read_here().await?;
+            let snapshot = self.store.read_local().await?;
             evidence(&snapshot, &place, &place.formation(&snapshot)?, applicant)?
         };
         match found {
             None | Some(Evidence::DeviceCode(_)) => Ok(false),
             Some(Evidence::Token(token)) if Token::read(&token).is_none() => Ok(false),
             Some(evidence) => {
-                let newest = self.read_newest(0).await?.index();
-                Ok(self.vouched(&place, applicant, evidence, newest).await.is_ok())
+                let newest = self.store.read_linearizable(0).await?.index();
+                Ok(self.verify_evidence(&place, applicant, evidence, newest).await.is_ok())
             }
         }
     }
 
     /// Applies the admission rules. A denial doesn't reveal the rules to the device.
-    pub(super) async fn judge(
+    pub(super) async fn apply_rules(
         &self,
         place: &FormationRef,
         formation: &Formation,
         vouched: Vouched,
     ) -> Result<(Allowance, Entitlement), Error> {
         let Vouched { provider, method, identity, .. } = vouched;
-        let rulebook = self.rulebooks.of(&self.read_here().await?, &place.org)?;
+        let rulebook = self.rule_sets.of(&self.store.read_local().await?, &place.org)?;
         let case =
             RuleInput { app: &place.app, idp_id: Some(&provider.id), claims: &identity.claims };
         let rule = rulebook.deciding(case).map(|rule| &rule.stored);

@@ -12,8 +12,9 @@ use peat_gateway_state::record::Formation;
 use peat_gateway_state::{Command, query};
 use zeroize::Zeroizing;
 
+use super::Formations;
 use crate::access::{Operation, Resource, authorize};
-use crate::{Call, Error, Reply, Service, Snapshot, app_id, binding, org_id, seal_domain};
+use crate::{Call, Error, Reply, Snapshot, app_id, binding, org_id, seal_domain};
 
 /// The device configuration of an existing peat-node mesh.
 #[derive(Clone, Debug)]
@@ -53,13 +54,13 @@ pub struct MeshCredentials {
     pub mesh_addresses: Vec<String>,
 }
 
-impl Service {
+impl Formations {
     /// Returns the credentials for joining the formation's mesh, after committing an audit entry that
     /// identifies the caller.
     ///
     /// # Errors
     /// `not_found`; `key_provider_unavailable` if the genesis can't currently be decrypted.
-    pub async fn mesh_credentials(
+    pub async fn export_credentials(
         &self,
         call: &Call,
         org: &str,
@@ -67,14 +68,14 @@ impl Service {
     ) -> Result<Reply<MeshCredentials>, Error> {
         authorize(&call.caller, Operation::ExportCredentials, Resource::Formation(org, app))?;
         let (org_key, app_key) = (org_id(org)?, app_id(app)?);
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let Reply { value: (formation, genesis), index } =
             self.decrypt_genesis(snapshot, &org_key, &app_key).await?;
         let command =
             Command::ExportCredentials(ExportCredentials { org_id: org_key, app_id: app_key });
         // Until the upgrade is finished, the export is recorded only in the node's log.
-        let index = match command.minimum_version() <= self.cluster.cluster_version() {
-            true => self.propose(call, command).await?.index,
+        let index = match command.minimum_version() <= self.store.cluster_version() {
+            true => self.store.propose(call, command).await?.index,
             false => index,
         };
         tracing::info!(
@@ -88,11 +89,11 @@ impl Service {
         let shared_key = genesis.shared_key();
         let value = MeshCredentials {
             mesh_id: formation.mesh_id,
-            gateway_id: endpoint_id(&shared_key, &self.settings.mesh_node_name),
+            gateway_id: endpoint_id(&shared_key, &self.mesh_node_name),
             credentials: Zeroizing::new(STANDARD.encode(&*genesis.credentials().encode())),
             device_app_id: genesis.mesh_name().to_owned(),
             shared_key: Zeroizing::new(STANDARD.encode(&*shared_key)),
-            mesh_addresses: self.settings.mesh.of(formation.mesh_slot),
+            mesh_addresses: self.mesh_addresses.of(formation.mesh_slot),
         };
         Ok(Reply { value, index })
     }
@@ -101,14 +102,14 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `key_provider_unavailable`.
-    pub async fn key_of_node_name(
+    pub async fn derive_device_key(
         &self,
         call: &Call,
         (org, app): (&str, &str),
         node_name: &str,
     ) -> Result<PublicKey, Error> {
         authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
-        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         let (_, genesis) =
             self.decrypt_genesis(snapshot, &org_id(org)?, &app_id(app)?).await?.value;
         Ok(PublicKey(*endpoint_id(&genesis.shared_key(), node_name).as_bytes()))

@@ -2,13 +2,14 @@
 
 mod credentials;
 
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_cdc::sinks::credentials::SecretText;
 use peat_gateway_keys::envelope::MAGIC;
-use peat_gateway_keys::{KeyError, SecretKind};
+use peat_gateway_keys::{KeyError, Keyring, SecretKind};
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::policy::Policy;
 use peat_gateway_state::command::{
@@ -26,10 +27,9 @@ pub use self::credentials::{MeshCredentials, SharedKey};
 use crate::access::{Operation, Resource, authorize};
 use crate::disconnections;
 use crate::mesh_address::MeshAddresses;
+use crate::store::Store;
 use crate::unit_checks::check_enrollment;
-use crate::{
-    Call, Error, Kind, Page, Reply, Service, app_id, binding, org_id, seal_domain, unexpected,
-};
+use crate::{Call, Error, Kind, Page, Reply, app_id, binding, org_id, seal_domain, unexpected};
 
 /// Maximum number of attempts to generate a genesis with an unused 32-bit mesh ID. After that, the request
 /// fails with a conflict.
@@ -106,13 +106,31 @@ impl NewFormation {
     }
 }
 
-impl Service {
+/// Manages formations and exports their mesh credentials.
+#[derive(Clone)]
+pub struct Formations {
+    store: Store,
+    keyring: Keyring,
+    mesh_node_name: Arc<str>,
+    mesh_addresses: Arc<MeshAddresses>,
+}
+
+impl Formations {
+    pub(crate) fn new(
+        store: Store,
+        keyring: Keyring,
+        mesh_node_name: Arc<str>,
+        mesh_addresses: Arc<MeshAddresses>,
+    ) -> Self {
+        Self { store, keyring, mesh_node_name, mesh_addresses }
+    }
+
     /// Creates a formation and its genesis atomically.
     ///
     /// # Errors
     /// `invalid_app_id`, `invalid_static_peers`, `implausible_value`, `organization_not_found`, `already_exists`,
     /// `quota_exceeded`; `key_provider_unavailable` if the genesis can't be encrypted.
-    pub async fn create_formation(
+    pub async fn create(
         &self,
         call: &Call,
         org: &str,
@@ -126,8 +144,8 @@ impl Service {
     /// specifies otherwise, the shared key alone admits a device, because peat-node can't enroll.
     ///
     /// # Errors
-    /// Same as [`Service::create_formation`], plus `invalid_shared_key` and `version_not_enabled`.
-    pub async fn attach_formation(
+    /// Same as [`Formations::create`], plus `invalid_shared_key` and `version_not_enabled`.
+    pub async fn attach(
         &self,
         call: &Call,
         org: &str,
@@ -136,7 +154,7 @@ impl Service {
     ) -> Result<Reply<Formation>, Error> {
         authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
         // An older build would ignore the key in the genesis and derive a different one.
-        if self.cluster.cluster_version() < PEAT_NODE_FROM {
+        if self.store.cluster_version() < PEAT_NODE_FROM {
             let detail = format!(
                 "a shared key needs cluster version {PEAT_NODE_FROM}; finish the upgrade first"
             );
@@ -164,7 +182,7 @@ impl Service {
                 genesis = shared.apply(genesis)?;
             }
             let (seal_domain, taken) = {
-                let snapshot = self.read_newest(call.consistency.min_index).await?;
+                let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
                 let owner = query::mesh_id_owner(snapshot.reader(), &genesis.mesh_id())?;
                 (seal_domain(&snapshot)?, owner.is_some())
             };
@@ -187,10 +205,10 @@ impl Service {
     /// encrypted by an earlier single-node gateway with a key that this node has.
     ///
     /// # Errors
-    /// Same as [`Service::create_formation`], plus `invalid_genesis` if the genesis can't be decoded or belongs to
+    /// Same as [`Formations::create`], plus `invalid_genesis` if the genesis can't be decoded or belongs to
     /// another mesh, `mesh_id_taken` if the mesh already exists in the cluster, and `key_provider_unavailable` if
     /// the genesis can't be decrypted.
-    pub async fn import_formation(
+    pub async fn import(
         &self,
         call: &Call,
         org: &str,
@@ -200,8 +218,9 @@ impl Service {
         authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
         let org_id = org_id(org)?;
         let app_id = new.check()?;
-        let genesis = self.given_genesis(&app_id, genesis).await?;
-        let seal_domain = seal_domain(&self.read_newest(call.consistency.min_index).await?)?;
+        let genesis = self.decode_genesis(&app_id, genesis).await?;
+        let seal_domain =
+            seal_domain(&self.store.read_linearizable(call.consistency.min_index).await?)?;
         self.create_with(call, (&org_id, &app_id), &new, &genesis, seal_domain).await
     }
 
@@ -226,11 +245,11 @@ impl Service {
             static_peers: new.static_peers.clone(),
             enrollment: new.enrollment,
         });
-        formation(self.propose(call, command).await?)
+        formation(self.store.propose(call, command).await?)
     }
 
     /// Decodes an imported genesis. Errors never include the genesis.
-    async fn given_genesis(&self, app: &AppId, given: &SecretText) -> Result<Genesis, Error> {
+    async fn decode_genesis(&self, app: &AppId, given: &SecretText) -> Result<Genesis, Error> {
         let invalid = |why: String| Error::field("invalid_genesis", "/genesis", why);
         let decoded = STANDARD
             .decode(given.expose().trim())
@@ -258,7 +277,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found` if the organization doesn't exist.
-    pub async fn formations(
+    pub async fn list(
         &self,
         call: &Call,
         org: &str,
@@ -270,9 +289,9 @@ impl Service {
         let own = call.caller.formations(Operation::ReadFormation, org);
         if own.is_empty() || call.caller.may(Operation::ReadFormation, Resource::Organization(org))
         {
-            return self.page_of_organization(asked, org, page, query::formations).await;
+            return self.store.page_of_organization(asked, org, page, query::formations).await;
         }
-        let (org, snapshot) = (org_id(org)?, self.read(call).await?);
+        let (org, snapshot) = (org_id(org)?, self.store.read(call).await?);
         let own = own.into_iter().filter(|app| Some(*app) > page.0.as_ref());
         let found =
             own.filter_map(|app| query::formation(snapshot.reader(), &org, app).transpose());
@@ -284,14 +303,9 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn formation(
-        &self,
-        call: &Call,
-        org: &str,
-        app: &str,
-    ) -> Result<Reply<Formation>, Error> {
+    pub async fn get(&self, call: &Call, org: &str, app: &str) -> Result<Reply<Formation>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let found = query::formation(snapshot.reader(), &org_id(org)?, &app_id(app)?)?;
         let value = found.ok_or_else(|| Error::not_found("formation", app))?;
         Ok(Reply { value, index: snapshot.index() })
@@ -302,7 +316,7 @@ impl Service {
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_static_peers`, `implausible_value`,
     /// `confirmation_required`.
-    pub async fn update_formation(
+    pub async fn update(
         &self,
         call: &Call,
         org: &str,
@@ -325,13 +339,13 @@ impl Service {
             enrollment: None,
         };
         let Some(changed) = changes.enrollment else {
-            return formation(self.propose(call, Command::UpdateFormation(command)).await?);
+            return formation(self.store.propose(call, Command::UpdateFormation(command)).await?);
         };
         let mut attempt = 1;
         loop {
             // The command carries all settings, so omitted ones are copied from the current
             // formation.
-            let snapshot = self.read_newest(call.consistency.min_index).await?;
+            let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
             let found = query::formation(snapshot.reader(), &command.org_id, &command.app_id)?;
             let present = found.ok_or_else(|| Error::not_found("formation", app))?;
             let settings = changed.over(present.enrollment_settings());
@@ -342,7 +356,7 @@ impl Service {
             command.enrollment = Some(settings);
             command.expected_revision = expected_revision.or(Some(present.revision));
             let proposed = Command::UpdateFormation(command.clone());
-            match self.propose(call, proposed).await {
+            match self.store.propose(call, proposed).await {
                 // Another request changed the formation since the read.
                 Err(error)
                     if error.code == code::PRECONDITION_FAILED
@@ -360,7 +374,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`.
-    pub async fn delete_formation(
+    pub async fn delete(
         &self,
         call: &Call,
         org: &str,
@@ -370,13 +384,13 @@ impl Service {
         authorize(&call.caller, Operation::DeleteFormation, Resource::Formation(org, app))?;
         let command =
             DeleteFormation { org_id: org_id(org)?, app_id: app_id(app)?, expected_revision };
-        let reply = self.propose(call, Command::DeleteFormation(command)).await?;
+        let reply = self.store.propose(call, Command::DeleteFormation(command)).await?;
         Ok(reply.map(|_| ()))
     }
 
     /// Returns the addresses at which devices reach the gateway in their meshes.
     pub fn mesh_addresses(&self) -> &MeshAddresses {
-        &self.settings.mesh
+        &self.mesh_addresses
     }
 }
 

@@ -15,7 +15,9 @@ use peat_gateway_state::record::{self, Job, JobProgress, JobTask, KeyRewrap};
 use peat_gateway_state::{Command, Reader, query};
 
 use super::access::{Operation, Resource, authorize};
-use super::{Call, Error, Kind, Reply, Service, Snapshot, existing_organization, org_id};
+use super::store::Store;
+use super::vitals::Nodes;
+use super::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id};
 
 /// Returns the operation required to view this kind of job, and the one required to start or cancel it.
 fn operations(kind: JobKind, owner: Option<&str>) -> (Operation, Operation) {
@@ -28,24 +30,35 @@ fn operations(kind: JobKind, owner: Option<&str>) -> (Operation, Operation) {
     }
 }
 
-impl Service {
+/// Starts, lists, cancels and runs jobs.
+#[derive(Clone)]
+pub struct Jobs {
+    store: Store,
+    nodes: Nodes,
+}
+
+impl Jobs {
+    pub(crate) fn new(store: Store, nodes: Nodes) -> Self {
+        Self { store, nodes }
+    }
+
     /// Lists the jobs of an organization or the cluster that are visible to the caller, newest first.
-    pub async fn jobs(
+    pub async fn list(
         &self,
         call: &Call,
         owner: Option<&str>,
     ) -> Result<Reply<Vec<JobView>>, Error> {
         authorize_owner(call, owner)?;
-        visible(call, self.read(call).await?, owner).await
+        visible(call, self.store.read(call).await?, owner).await
     }
 
     /// Returns a job.
-    pub async fn job(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
-        pick(self.jobs(call, parts(id).0).await?, id)
+    pub async fn get(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
+        pick(self.list(call, parts(id).0).await?, id)
     }
 
     /// Starts a verification or a backup.
-    pub async fn start_job(
+    pub async fn start(
         &self,
         call: &Call,
         kind: JobKind,
@@ -67,14 +80,14 @@ impl Service {
                 return Err(Error::field("invalid_job", "/kind", detail));
             }
         };
-        let index = self.propose(call, Command::StartJob(command)).await?.index;
+        let index = self.store.propose(call, Command::StartJob(command)).await?.index;
         let id = job_id(owner.unwrap_or(CLUSTER_CHAIN), index);
-        pick(visible(call, self.read_since(index).await?, owner).await?, &id)
+        pick(visible(call, self.store.read_since(index).await?, owner).await?, &id)
     }
 
     /// Cancels a job. A job that has already finished is returned unchanged.
-    pub async fn cancel_job(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
-        let ((owner, index), job) = (parts(id), self.job(call, id).await?);
+    pub async fn cancel(&self, call: &Call, id: &str) -> Result<Reply<JobView>, Error> {
+        let ((owner, index), job) = (parts(id), self.get(call, id).await?);
         authorize(&call.caller, operations(job.value.kind, owner).1, resource(owner))?;
         if job.value.state != JobState::Running {
             return Ok(job);
@@ -84,14 +97,13 @@ impl Service {
             return Err(Error::new(Kind::Conflict, "job_not_cancellable", detail));
         }
         let command = CancelJob { org_id: owner.map(OrgId::from_trusted), index };
-        let cancelled = self.propose(call, Command::CancelJob(command)).await?;
-        pick(visible(call, self.read_since(cancelled.index).await?, owner).await?, id)
+        let cancelled = self.store.propose(call, Command::CancelJob(command)).await?;
+        pick(visible(call, self.store.read_since(cancelled.index).await?, owner).await?, id)
     }
 
     /// Returns the ID of the job that a redrive started, if any.
-    pub fn job_of_redrive(&self, org: &str, letters: &Reply<u64>) -> Option<String> {
-        let keeps_jobs =
-            self.cluster.cluster_version() >= peat_gateway_state::command::IDENTITY_FROM;
+    pub fn redrive_job_id(&self, org: &str, letters: &Reply<u64>) -> Option<String> {
+        let keeps_jobs = self.store.cluster_version() >= peat_gateway_state::command::IDENTITY_FROM;
         (keeps_jobs && letters.value > 0).then(|| job_id(org, letters.index))
     }
 }

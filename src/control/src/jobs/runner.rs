@@ -9,28 +9,29 @@ use peat_gateway_state::query::{self, AuditFault};
 use peat_gateway_state::record::{AuditHead, Job, JobProgress, JobState, JobTask};
 use peat_gateway_state::{Command, ReadError, Reader};
 
+use super::Jobs;
+use crate::Error;
 use crate::backup::BackupStatus;
 use crate::vitals::Question;
-use crate::{Error, Service};
 
 /// Minimum delay between rounds. After a longer round, the delay equals that round's duration.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of audit entries verified between two progress reports.
 const VERIFIED_AT_ONCE: u64 = 100_000;
 
-impl Service {
+impl Jobs {
     /// Advances jobs indefinitely. Cancel-safe.
-    pub async fn run_jobs(&self, work: &LeaderWork) {
+    pub async fn run(&self, work: &LeaderWork) {
         loop {
             let began = Instant::now();
-            if let Err(error) = self.advance_jobs(work).await {
+            if let Err(error) = self.advance(work).await {
                 tracing::warn!(?error, "failed to advance running jobs; retrying");
             }
             tokio::time::sleep(ROUND_INTERVAL.max(began.elapsed())).await;
         }
     }
 
-    async fn advance_jobs(&self, work: &LeaderWork) -> Result<(), Error> {
+    async fn advance(&self, work: &LeaderWork) -> Result<(), Error> {
         for job in work.look(query::running_jobs).await? {
             let (org_id, index, before) = (job.org_id.clone(), job.index, job.progress.clone());
             let progress = match job.task {
@@ -57,7 +58,7 @@ impl Service {
     async fn back_up(&self, job: &Job) -> Result<JobProgress, Error> {
         let (mut is_saving, mut can_save) = (false, false);
         let mut failure = "no node that answers saves backups: set PEAT_BACKUP_DIR".to_owned();
-        for member in self.ask_members::<Option<BackupStatus>>(Question::Backups).await?.value {
+        for member in self.nodes.query_all::<Option<BackupStatus>>(Question::Backups).await?.value {
             let Ok(Some(status)) = member.answer else { continue };
             if let Some(saved) = status.snapshots.iter().find(|saved| saved.index >= job.index) {
                 return Ok(ended(1, Ok(format!("{} saved {}", member.name, saved.name))));
@@ -72,7 +73,7 @@ impl Service {
             return Ok(ended(0, Err(failure)));
         }
         if !is_saving {
-            self.ask_members::<Option<BackupStatus>>(Question::BackUpNow).await?;
+            self.nodes.query_all::<Option<BackupStatus>>(Question::BackUpNow).await?;
         }
         Ok(JobProgress::default())
     }

@@ -12,8 +12,8 @@ use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
 use super::verifier::CredentialVerifier;
-use super::{Described, ProviderKind, UsedFor};
-use crate::{Error, Kind, Service, Snapshot, seal_domain};
+use super::{Described, ProviderKind, Providers, UsedFor};
+use crate::{Error, Kind, Snapshot, seal_domain};
 
 /// Maximum number of cached providers per node. When full, an arbitrary entry is evicted and rebuilt on demand.
 const CACHED_MAX: usize = 4096;
@@ -91,15 +91,15 @@ impl Cache {
     }
 }
 
-impl Service {
+impl Providers {
     /// Returns a provider's verifier, building it on first use.
-    pub(super) async fn checker<'p>(
+    pub(super) async fn verifier<'p>(
         &self,
         provider: &'p CachedProvider,
     ) -> Result<&'p CredentialVerifier, Error> {
         let build = || {
             Box::pin(async {
-                let secret = self.provider_secret(&provider.described).await?;
+                let secret = self.decrypt_secret(&provider.described).await?;
                 CredentialVerifier::new(
                     self,
                     provider.name(),
@@ -112,14 +112,14 @@ impl Service {
     }
 
     /// Decrypts the secret for this revision of a provider.
-    pub(super) async fn provider_secret(
+    pub(super) async fn decrypt_secret(
         &self,
         provider: &Described,
     ) -> Result<Option<Zeroizing<String>>, Error> {
         if !provider.definition.has_secret {
             return Ok(None);
         }
-        let (record, snapshot) = (&provider.record, self.read_here().await?);
+        let (record, snapshot) = (&provider.record, self.store.read_local().await?);
         // A newer secret may be meant for another issuer.
         let is_current =
             query::scoped::<Provider>(snapshot.reader(), &record.name)?.as_ref() == Some(record);

@@ -10,8 +10,8 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Grant, Grantee, Role};
 use peat_gateway_state::{Actor, Envelope, query};
 
-use super::{Definition, Described, Protocol, UsedFor};
-use crate::{Error, Service};
+use super::{Definition, Described, Protocol, Providers, UsedFor};
+use crate::Error;
 
 /// The configured provider's ID.
 const ID: &str = "sso";
@@ -32,16 +32,14 @@ pub struct Configured {
     pub admin_group: Option<String>,
 }
 
-impl Service {
+impl Providers {
     /// Reconciles the stored provider and its admin group with the configuration, retrying until it succeeds.
     /// Runs on the leader.
-    pub async fn store_configured_provider(self) {
+    pub async fn store_configured(self) {
         let name = ScopedId { org: None, id: ID.to_owned() };
         let mut last_code = None;
-        while let Err(error) = self.match_configuration(&name).await {
-            if self.settings.providers.configured.is_some()
-                && last_code.as_ref() != Some(&error.code)
-            {
+        while let Err(error) = self.reconcile(&name).await {
+            if self.settings.configured.is_some() && last_code.as_ref() != Some(&error.code) {
                 tracing::warn!(%error, "failed to store the configured identity provider; retrying");
             }
             last_code = Some(error.code);
@@ -49,20 +47,15 @@ impl Service {
         }
     }
 
-    async fn match_configuration(&self, name: &ScopedId) -> Result<(), Error> {
-        let snapshot = self.read_newest(0).await?;
+    async fn reconcile(&self, name: &ScopedId) -> Result<(), Error> {
+        let snapshot = self.store.read_linearizable(0).await?;
         let stored = query::scoped(snapshot.reader(), name)?.map(Described::read).transpose()?;
         let bindings = query::bindings_at(snapshot.reader(), name)?;
         drop(snapshot);
         let put = self.configured_put(name, stored).await?;
         let mut changes: Vec<_> = put.into_iter().map(ChangeAccess::PutProvider).collect();
 
-        let group = self
-            .settings
-            .providers
-            .configured
-            .as_ref()
-            .and_then(|given| given.admin_group.as_ref());
+        let group = self.settings.configured.as_ref().and_then(|given| given.admin_group.as_ref());
         let mut missing = group.map(|group| Grantee::group(name.clone(), group.trim()));
         let grant = Grant { role: Role::PlatformAdmin, org_id: None, app_id: None };
         for binding in bindings.iter().filter(|binding| binding.grant == grant) {
@@ -81,7 +74,7 @@ impl Service {
             method: None,
         };
         for change in changes {
-            self.propose_envelope(&Envelope::new(actor.clone(), change.into())).await?;
+            self.store.propose_envelope(&Envelope::new(actor.clone(), change.into())).await?;
         }
         Ok(())
     }
@@ -92,7 +85,7 @@ impl Service {
         name: &ScopedId,
         stored: Option<Described>,
     ) -> Result<Option<PutProvider>, Error> {
-        let Some(Configured { settings, secret, .. }) = &self.settings.providers.configured else {
+        let Some(Configured { settings, secret, .. }) = &self.settings.configured else {
             let Some(stored) = stored.filter(|stored| stored.definition.from_configuration) else {
                 return Ok(None);
             };
@@ -109,7 +102,7 @@ impl Service {
             protocol: Protocol::Oidc(settings.clone()),
         };
         if let Some(stored) = stored.as_ref().filter(|stored| stored.definition == wanted) {
-            let opened = self.provider_secret(stored).await?;
+            let opened = self.decrypt_secret(stored).await?;
             if opened.as_deref().map(String::as_str) == secret.as_ref().map(Secret::expose) {
                 return Ok(None);
             }

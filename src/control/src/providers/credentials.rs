@@ -10,9 +10,9 @@ use peat_gateway_state::record::Person;
 use rustls::pki_types::CertificateDer;
 
 use super::cache::CachedProvider;
-use super::{ProviderKind, UsedFor, refused};
+use super::{ProviderKind, Providers, UsedFor, refused};
 use crate::access::Credential;
-use crate::{Caller, Error, Kind, READ_TIMEOUT, Service};
+use crate::{Caller, Error, Kind};
 
 /// A credential issued by an identity provider.
 #[derive(Clone)]
@@ -59,18 +59,22 @@ impl Vouched {
     }
 }
 
-impl Service {
+impl Providers {
     /// Verifies a device's credential with an organization's providers, without consuming it.
     ///
     /// # Errors
     /// `proof_refused`, `provider_unavailable`, `provider_misconfigured`; `provider_needed` for an opaque token
     /// that more than one provider could have issued.
-    pub async fn vouch(&self, among: DeviceProviders<'_>, proof: &Proof) -> Result<Vouched, Error> {
+    pub async fn verify(
+        &self,
+        among: DeviceProviders<'_>,
+        proof: &Proof,
+    ) -> Result<Vouched, Error> {
         let candidates = match proof {
             Proof::Token(text) => {
                 let all = self.device_providers(among, ProviderKind::Oidc).await?;
                 match Token::read(text) {
-                    Some(token) => return self.verified_by_issuer(token, all).await,
+                    Some(token) => return self.verify_with_issuer(token, all).await,
                     // Trying each in turn would leak one provider's token to another.
                     None => vec![only(all)?],
                 }
@@ -82,7 +86,7 @@ impl Service {
         };
         let mut failures = Vec::new();
         for provider in candidates {
-            match self.verified_by(&provider, proof).await {
+            match self.verify_with(&provider, proof).await {
                 Ok(vouched) => return Ok(vouched),
                 Err(error) => failures.push(error),
             }
@@ -97,7 +101,7 @@ impl Service {
     }
 
     /// Verifies a signed token with the provider that issued it, without parsing the token again.
-    async fn verified_by_issuer(
+    async fn verify_with_issuer(
         &self,
         token: Token,
         providers: Vec<Arc<CachedProvider>>,
@@ -105,30 +109,30 @@ impl Service {
         let provider = issuer_of(&token, providers).ok_or_else(|| {
             refused("the token's issuer doesn't match any of the organization's identity providers")
         })?;
-        let checker = self.checker(&provider).await?;
+        let checker = self.verifier(&provider).await?;
         Ok(Vouched::by(&provider, Box::pin(checker.verify_signed(token)).await?))
     }
 
     /// Requests a device code from an organization's OpenID provider, which a person uses to approve a device.
     ///
     /// # Errors
-    /// Same as [`Service::vouch`].
+    /// Same as [`Providers::verify`].
     pub async fn begin_device_code(&self, among: DeviceProviders<'_>) -> Result<DeviceCode, Error> {
         let provider = only(self.device_providers(among, ProviderKind::Oidc).await?)?;
-        self.checker(&provider).await?.begin_device_code().await
+        self.verifier(&provider).await?.begin_device_code().await
     }
 
     /// Polls once for whether a person has approved a device code.
     ///
     /// # Errors
-    /// Same as [`Service::vouch`].
+    /// Same as [`Providers::verify`].
     pub async fn poll_device_code(
         &self,
         among: DeviceProviders<'_>,
         device_code: &str,
     ) -> Result<Polled<Vouched>, Error> {
         let provider = only(self.device_providers(among, ProviderKind::Oidc).await?)?;
-        let polled = self.checker(&provider).await?.poll_device_code(device_code).await?;
+        let polled = self.verifier(&provider).await?.poll_device_code(device_code).await?;
         Ok(polled.map(|identity| Vouched::by(&provider, identity)))
     }
 
@@ -139,21 +143,21 @@ impl Service {
     ///
     /// # Errors
     /// `proof_refused`, `provider_unavailable`, `provider_misconfigured`.
-    pub async fn bearer_of(
+    pub async fn identify_bearer(
         &self,
         text: &str,
         named: Option<&str>,
         org: Option<&OrgId>,
         consistency: Consistency,
     ) -> Result<Option<Caller>, Error> {
-        let snapshot = self.cluster.read(consistency, READ_TIMEOUT).await?;
+        let snapshot = self.store.read_with(consistency).await?;
         let token = Token::read(text);
         let provider = match (named, &token) {
-            (Some(name), _) => self.providers.for_people(&snapshot, name)?,
+            (Some(name), _) => self.cache.for_people(&snapshot, name)?,
             (None, Some(token)) => {
-                let mut all = self.providers.serving(&snapshot, None, UsedFor::People)?;
+                let mut all = self.cache.serving(&snapshot, None, UsedFor::People)?;
                 if org.is_some() {
-                    all.extend(self.providers.serving(&snapshot, org, UsedFor::People)?);
+                    all.extend(self.cache.serving(&snapshot, org, UsedFor::People)?);
                 }
                 issuer_of(token, all)
             }
@@ -165,19 +169,20 @@ impl Service {
         if token.is_some_and(|token| token.is_id_token()) {
             return Err(refused("this is an ID token; send the access token that came with it"));
         }
-        let vouched = self.verified_by(&provider, &Proof::Token(text.to_owned())).await?;
+        let vouched = self.verify_with(&provider, &Proof::Token(text.to_owned())).await?;
         let until = vouched.identity.valid_until_ms;
-        self.identify(&Credential::Person { person: vouched.into_person(), until }, as_new)
+        self.authenticator
+            .identify(&Credential::Person { person: vouched.into_person(), until }, as_new)
             .await
             .map(Some)
     }
 
-    pub(super) async fn verified_by(
+    pub(super) async fn verify_with(
         &self,
         provider: &CachedProvider,
         proof: &Proof,
     ) -> Result<Vouched, Error> {
-        let checker = self.checker(provider).await?;
+        let checker = self.verifier(provider).await?;
         Ok(Vouched::by(provider, Box::pin(checker.verify(proof)).await?))
     }
 
@@ -188,8 +193,8 @@ impl Service {
         kind: ProviderKind,
     ) -> Result<Vec<Arc<CachedProvider>>, Error> {
         let DeviceProviders { org, idp_id, min_index } = among;
-        let mut all = self.providers.serving(
-            &self.read_since(min_index).await?,
+        let mut all = self.cache.serving(
+            &self.store.read_since(min_index).await?,
             Some(org),
             UsedFor::Devices,
         )?;

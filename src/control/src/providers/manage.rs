@@ -10,16 +10,18 @@ use peat_gateway_state::{Outcome, query};
 use super::cache::secret_binding;
 use super::definition::invalid;
 use super::verifier::CredentialVerifier;
-use super::{Changes, Definition, Described, Protocol, ProviderKind, UsedFor, no_provider};
+use super::{
+    Changes, Definition, Described, Protocol, ProviderKind, Providers, UsedFor, no_provider,
+};
 use crate::access::{Operation, Resource, authorize};
-use crate::{Call, Error, Kind, Reply, Service, existing_organization, org_id, unexpected};
+use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
 
-impl Service {
+impl Providers {
     /// Creates a provider without contacting its servers. Generates an `id` if none is given.
     ///
     /// # Errors
     /// `invalid_provider`, `already_exists`, `quota_exceeded`.
-    pub async fn create_provider(
+    pub async fn create(
         &self,
         call: &Call,
         org: Option<&str>,
@@ -44,7 +46,7 @@ impl Service {
         let mut put =
             self.prepare_put(name, None, &definition, given.client_secret.as_ref()).await?;
         put.enabled = given.enabled.unwrap_or(true);
-        self.put_provider(call, put).await
+        self.put(call, put).await
     }
 
     /// Updates the given fields of a provider. Revokes its sessions if it no longer authenticates people, or if
@@ -52,7 +54,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `invalid_provider`, `precondition_failed`, `from_configuration`.
-    pub async fn update_provider(
+    pub async fn update(
         &self,
         call: &Call,
         org: Option<&str>,
@@ -61,7 +63,7 @@ impl Service {
         expected_revision: Option<u64>,
     ) -> Result<Reply<Described>, Error> {
         let name = provider_name(call, Operation::ChangeProvider, org, id)?;
-        let before = self.changeable_provider(call, &name).await?.ok_or_else(|| no_provider(id))?;
+        let before = self.read_for_update(call, &name).await?.ok_or_else(|| no_provider(id))?;
         // `apply` rejects an older revision, unless the request is a retry. A newer one must be rejected here,
         // because it might exist by the time the command is applied.
         if expected_revision > Some(before.record.stamp.revision) {
@@ -81,14 +83,14 @@ impl Service {
             .await?;
         put.enabled = changes.enabled.unwrap_or(before.record.enabled);
         put.replaces_revision = expected_revision.or(put.replaces_revision);
-        self.put_provider(call, put).await
+        self.put(call, put).await
     }
 
     /// Deletes a provider, along with its users' roles and sessions.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `from_configuration`.
-    pub async fn delete_provider(
+    pub async fn delete(
         &self,
         call: &Call,
         org: Option<&str>,
@@ -96,22 +98,22 @@ impl Service {
         expected_revision: Option<u64>,
     ) -> Result<Reply<()>, Error> {
         let name = provider_name(call, Operation::ChangeProvider, org, id)?;
-        self.changeable_provider(call, &name).await?;
+        self.read_for_update(call, &name).await?;
         let change = ChangeAccess::DeleteProvider { name, expected_revision };
-        Ok(self.propose(call, change.into()).await?.map(drop))
+        Ok(self.store.propose(call, change.into()).await?.map(drop))
     }
 
     /// Lists all of an owner's providers, ordered by ID.
     ///
     /// # Errors
     /// `not_found` for an unknown organization.
-    pub async fn providers(
+    pub async fn list(
         &self,
         call: &Call,
         org: Option<&str>,
     ) -> Result<Reply<Vec<Described>>, Error> {
         let owner = owner(call, Operation::ReadProvider, org)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         if let Some(org) = &owner {
             existing_organization(&snapshot, org)?;
         }
@@ -124,14 +126,14 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn provider(
+    pub async fn get(
         &self,
         call: &Call,
         org: Option<&str>,
         id: &str,
     ) -> Result<Reply<Described>, Error> {
         let name = provider_name(call, Operation::ReadProvider, org, id)?;
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let record = query::scoped(snapshot.reader(), &name)?.ok_or_else(|| no_provider(id))?;
         Ok(Reply { value: Described::read(record)?, index: snapshot.index() })
     }
@@ -140,23 +142,23 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`. Problems with the provider itself are returned as findings.
-    pub async fn check_provider(
+    pub async fn check(
         &self,
         call: &Call,
         org: Option<&str>,
         id: &str,
     ) -> Result<Reply<Vec<Finding>>, Error> {
         owner(call, Operation::ChangeProvider, org)?;
-        let Reply { value: Described { record, .. }, index } = self.provider(call, org, id).await?;
-        let provider = self.providers.of(record)?;
-        let mut findings = match self.checker(&provider).await {
-            Ok(checker) => checker.check(&self.provider_url("callback", provider.name())).await,
+        let Reply { value: Described { record, .. }, index } = self.get(call, org, id).await?;
+        let provider = self.cache.of(record)?;
+        let mut findings = match self.verifier(&provider).await {
+            Ok(checker) => checker.check(&self.url("callback", provider.name())).await,
             Err(error) if error.kind == Kind::Invalid => vec![Finding::bad(error.detail)],
             Err(error) => return Err(error),
         };
         if provider.kind() == ProviderKind::Certificate
             && provider.described.serves(UsedFor::People)
-            && !self.settings.providers.client_certificates
+            && !self.settings.client_certificates
         {
             findings.push(Finding::bad(
                 "this node doesn't request client certificates from browsers: set PEAT_TLS_CLIENT_CERTIFICATES, or use the provider for devices only",
@@ -176,7 +178,8 @@ impl Service {
         let mut sealed = None;
         if let Some(secret) = secret {
             let record_version = before.map_or(0, |before| before.record.secret_version) + 1;
-            let bound = secret_binding(&self.read_newest(0).await?, &name, record_version)?;
+            let bound =
+                secret_binding(&self.store.read_linearizable(0).await?, &name, record_version)?;
             let envelope = self.keyring.seal(&bound, secret.expose().as_bytes()).await?;
             sealed = Some(SealedSecret { envelope, record_version });
         }
@@ -192,9 +195,9 @@ impl Service {
         })
     }
 
-    async fn put_provider(&self, call: &Call, put: PutProvider) -> Result<Reply<Described>, Error> {
+    async fn put(&self, call: &Call, put: PutProvider) -> Result<Reply<Described>, Error> {
         let Reply { value, index } =
-            self.propose(call, ChangeAccess::PutProvider(put).into()).await?;
+            self.store.propose(call, ChangeAccess::PutProvider(put).into()).await?;
         match value {
             Outcome::Provider(record) => Ok(Reply { value: Described::read(*record)?, index }),
             other => Err(unexpected(&other)),
@@ -202,12 +205,12 @@ impl Service {
     }
 
     /// Reads a provider in order to change it. Rejects the provider that is defined in the configuration.
-    async fn changeable_provider(
+    async fn read_for_update(
         &self,
         call: &Call,
         name: &ScopedId,
     ) -> Result<Option<Described>, Error> {
-        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         let found = query::scoped(snapshot.reader(), name)?.map(Described::read).transpose()?;
         if found.as_ref().is_some_and(|found| found.definition.from_configuration) {
             let detail = "this provider is defined in the nodes' configuration: change the PEAT_OIDC_ settings there";

@@ -20,17 +20,24 @@ mod sign_in;
 mod ticket;
 mod verifier;
 
+use std::sync::Arc;
+
 use peat_gateway_identity as identity;
+use peat_gateway_keys::Keyring;
 use peat_gateway_state::ids::ScopedId;
 
-pub(super) use cache::Cache;
+use cache::Cache;
 pub use configured::Configured;
 pub use credentials::{DeviceProviders, Proof, Vouched};
 pub use definition::{Changes, Definition, Described, Protocol, ProviderKind, UsedFor};
-pub use sign_in::{Answer, Begun, Opened};
+pub use sign_in::{Answer, Begun, Opened, SignIn};
 pub use ticket::{Destination, TICKET_LIFE_S};
 
-use super::{Error, Kind, Service};
+use super::access::Authenticator;
+use super::cpu_pool::CpuPool;
+use super::enrollment::GenesisCache;
+use super::store::Store;
+use super::{Error, Kind};
 
 /// The part of the node's configuration that concerns identity providers.
 #[derive(Clone, Debug, Default)]
@@ -45,10 +52,32 @@ pub struct Settings {
     pub configured: Option<Configured>,
 }
 
-impl Service {
+/// Manages identity providers and verifies their credentials.
+#[derive(Clone)]
+pub struct Providers {
+    store: Store,
+    keyring: Keyring,
+    settings: Arc<Settings>,
+    authenticator: Authenticator,
+    #[cfg_attr(not(feature = "saml"), expect(dead_code, reason = "only SAML uses the pool"))]
+    cpu_pool: CpuPool<GenesisCache>,
+    cache: Arc<Cache>,
+}
+
+impl Providers {
+    pub(crate) fn new(
+        store: Store,
+        keyring: Keyring,
+        settings: Arc<Settings>,
+        authenticator: Authenticator,
+        cpu_pool: CpuPool<GenesisCache>,
+    ) -> Self {
+        Self { store, keyring, settings, authenticator, cpu_pool, cache: Arc::default() }
+    }
+
     /// Returns the public URL of one of a provider's routes: `login`, `callback`, `logout` or `metadata`.
-    pub fn provider_url(&self, route: &str, provider: &ScopedId) -> String {
-        format!("{}/session/{route}/{provider}", self.settings.providers.public_url)
+    pub fn url(&self, route: &str, provider: &ScopedId) -> String {
+        format!("{}/session/{route}/{provider}", self.settings.public_url)
     }
 }
 

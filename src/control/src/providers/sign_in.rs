@@ -17,9 +17,13 @@ use rustls::pki_types::CertificateDer;
 
 use super::cache::CachedProvider;
 use super::ticket::Ticket;
-use super::{Described, Destination, Proof, ProviderKind, UsedFor, Vouched, no_provider, refused};
+use super::{
+    Described, Destination, Proof, ProviderKind, Providers, UsedFor, Vouched, no_provider, refused,
+};
 use crate::access::Secret;
-use crate::{Call, Error, Kind, Reply, Service};
+use crate::access::sessions::Sessions;
+use crate::store::Store;
+use crate::{Call, Error, Kind, Reply};
 
 /// A sign-in in progress, which the person continues at the provider.
 pub struct Begun {
@@ -69,44 +73,52 @@ impl Answer {
     }
 }
 
-impl Service {
+/// Signs people in through identity providers.
+#[derive(Clone)]
+pub struct SignIn {
+    store: Store,
+    providers: Providers,
+    sessions: Sessions,
+}
+
+impl SignIn {
+    pub(crate) fn new(store: Store, providers: Providers, sessions: Sessions) -> Self {
+        Self { store, providers, sessions }
+    }
+
     /// Returns the sign-in providers of the platform and of `org`. An unknown organization has none.
     ///
     /// Reads the local state, because the sign-in page must load even without a quorum.
-    pub async fn sign_in_methods(
+    pub async fn list_methods(
         &self,
         call: &Call,
         org: Option<&str>,
     ) -> Result<Reply<Vec<Described>>, Error> {
-        let snapshot = self.read_since(call.consistency.min_index).await?;
-        let mut all = self.providers.serving(&snapshot, None, UsedFor::People)?;
+        let snapshot = self.store.read_since(call.consistency.min_index).await?;
+        let mut all = self.providers.cache.serving(&snapshot, None, UsedFor::People)?;
         if let Some(org) = org.and_then(|org| OrgId::parse(org.trim()).ok()) {
-            all.extend(self.providers.serving(&snapshot, Some(&org), UsedFor::People)?);
+            all.extend(self.providers.cache.serving(&snapshot, Some(&org), UsedFor::People)?);
         }
         let value = all.iter().map(|provider| provider.described.clone()).collect();
         Ok(Reply { value, index: snapshot.index() })
     }
 
     /// Returns a provider's kind, which determines the sign-in flow.
-    pub async fn sign_in_kind(&self, provider: &str) -> Result<ProviderKind, Error> {
+    pub async fn provider_kind(&self, provider: &str) -> Result<ProviderKind, Error> {
         Ok(self.people_provider(provider).await?.kind())
     }
 
     /// Starts a sign-in on the provider's own page. Nothing is stored.
-    pub async fn begin_sign_in(
-        &self,
-        provider: &str,
-        destination: Destination,
-    ) -> Result<Begun, Error> {
+    pub async fn begin(&self, provider: &str, destination: Destination) -> Result<Begun, Error> {
         let provider = self.people_provider(provider).await?;
         let ticket = Ticket::new(destination, unix_ms())?;
-        let attempt = ticket.attempt(self.provider_url("callback", provider.name()));
-        let url = self.checker(&provider).await?.begin(&attempt).await?;
+        let attempt = ticket.attempt(self.providers.url("callback", provider.name()));
+        let url = self.providers.verifier(&provider).await?.begin(&attempt).await?;
         Ok(Begun { url, state: attempt.state, ticket: ticket.text })
     }
 
     /// Opens a session, given the provider's response and the ticket from the same sign-in.
-    pub async fn finish_sign_in(
+    pub async fn finish(
         &self,
         call: &Call,
         provider: &str,
@@ -120,18 +132,19 @@ impl Service {
             )
         };
         let ticket = Ticket::read(ticket, unix_ms()).ok_or_else(foreign)?;
-        let attempt = ticket.attempt(self.provider_url("callback", provider.name()));
+        let attempt = ticket.attempt(self.providers.url("callback", provider.name()));
         if attempt.state != answer.state() {
             return Err(foreign());
         }
-        let identity = self.checker(&provider).await?.finish(attempt, answer).await?;
+        let identity = self.providers.verifier(&provider).await?.finish(attempt, answer).await?;
         let proof = TimedHash { hash: Hash32(identity.proof_hash), until: identity.valid_until_ms };
-        let opened = self.open_for(call, Vouched::by(&provider, identity), Some(proof)).await?;
+        let opened =
+            self.create_session(call, Vouched::by(&provider, identity), Some(proof)).await?;
         Ok((opened, ticket.destination))
     }
 
     /// Opens a session for a TLS connection's certificate chain. The handshake has proved possession of the key.
-    pub async fn sign_in_with_certificate(
+    pub async fn with_certificate(
         &self,
         call: &Call,
         provider: &str,
@@ -139,7 +152,7 @@ impl Service {
     ) -> Result<Reply<Opened>, Error> {
         let provider = self.people_provider(provider).await?;
         if chain.is_empty() {
-            return Err(refused(match self.settings.providers.client_certificates {
+            return Err(refused(match self.providers.settings.client_certificates {
                 true => {
                     "the connection has no client certificate: insert your smart card and restart the browser"
                 }
@@ -148,30 +161,31 @@ impl Service {
                 }
             }));
         }
-        let vouched = self.verified_by(&provider, &Proof::Certificate(chain.to_vec())).await?;
-        self.open_for(call, vouched, None).await
+        let vouched =
+            self.providers.verify_with(&provider, &Proof::Certificate(chain.to_vec())).await?;
+        self.create_session(call, vouched, None).await
     }
 
     /// Requests a device code from the provider, for the person to approve in a browser elsewhere.
-    pub async fn begin_sign_in_by_code(&self, provider: &str) -> Result<DeviceCode, Error> {
+    pub async fn begin_device_code(&self, provider: &str) -> Result<DeviceCode, Error> {
         let provider = self.people_provider(provider).await?;
-        self.checker(&provider).await?.begin_device_code().await
+        self.providers.verifier(&provider).await?.begin_device_code().await
     }
 
     /// Opens a session if the person has approved the device code.
-    pub async fn poll_sign_in(
+    pub async fn poll_device_code(
         &self,
         call: &Call,
         provider: &str,
         device_code: &str,
     ) -> Result<Polled<Reply<Opened>>, Error> {
         let provider = self.people_provider(provider).await?;
-        Ok(match self.checker(&provider).await?.poll_device_code(device_code).await? {
+        Ok(match self.providers.verifier(&provider).await?.poll_device_code(device_code).await? {
             Polled::Pending => Polled::Pending,
             Polled::SlowDown => Polled::SlowDown,
-            Polled::Done(identity) => {
-                Polled::Done(self.open_for(call, Vouched::by(&provider, identity), None).await?)
-            }
+            Polled::Done(identity) => Polled::Done(
+                self.create_session(call, Vouched::by(&provider, identity), None).await?,
+            ),
         })
     }
 
@@ -183,8 +197,12 @@ impl Service {
         form: &Answer,
     ) -> Result<Reply<()>, Error> {
         let provider = self.people_provider(provider).await?;
-        let logout =
-            self.checker(&provider).await?.verify_logout(form.required("logout_token")?).await?;
+        let logout = self
+            .providers
+            .verifier(&provider)
+            .await?
+            .verify_logout(form.required("logout_token")?)
+            .await?;
         let which = EndProviderSessions {
             provider: provider.name().clone(),
             subject: logout.subject,
@@ -194,25 +212,26 @@ impl Service {
                 until: logout.valid_until_ms,
             }),
         };
-        self.end_provider_sessions(call, which).await
+        self.sessions.revoke_for_provider(call, which).await
     }
 
     /// Returns the gateway's SAML metadata. Also works for a disabled provider, so it can be set up before use.
-    pub async fn service_provider_metadata(&self, name: &str) -> Result<String, Error> {
-        let provider = self.providers.named(&self.read_newest(0).await?, name)?;
+    pub async fn saml_metadata(&self, name: &str) -> Result<String, Error> {
+        let provider = self.providers.cache.named(&self.store.read_linearizable(0).await?, name)?;
         let provider = provider
             .filter(|found| found.kind() == ProviderKind::Saml)
             .ok_or_else(|| no_provider(name))?;
-        self.checker(&provider).await?.metadata()
+        self.providers.verifier(&provider).await?.metadata()
     }
 
     async fn people_provider(&self, name: &str) -> Result<Arc<CachedProvider>, Error> {
         self.providers
-            .for_people(&self.read_newest(0).await?, name)?
+            .cache
+            .for_people(&self.store.read_linearizable(0).await?, name)?
             .ok_or_else(|| no_provider(name))
     }
 
-    async fn open_for(
+    async fn create_session(
         &self,
         call: &Call,
         vouched: Vouched,
@@ -221,7 +240,7 @@ impl Service {
         let provider_session =
             vouched.identity.claims.get("sid").and_then(|id| id.as_str()).map(str::to_owned);
         let (name, expires_at) = (vouched.identity.name.clone(), unix_ms() + SESSION_LIFE_MS);
-        match self.open_session(call, vouched.into_person(), proof, provider_session).await {
+        match self.sessions.create(call, vouched.into_person(), proof, provider_session).await {
             Err(error) if error.code == code::PROOF_USED => {
                 Err(Error { kind: Kind::Unauthenticated, ..error })
             }

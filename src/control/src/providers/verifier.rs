@@ -20,8 +20,8 @@ use peat_gateway_identity::{DeviceCode, Finding, Identity, Polled, certificate};
 use peat_gateway_state::ids::ScopedId;
 use zeroize::Zeroizing;
 
-use super::{Answer, Proof, Protocol};
-use crate::{Error, Kind, Service};
+use super::{Answer, Proof, Protocol, Providers};
+use crate::{Error, Kind};
 
 /// Verifies one provider's credentials.
 pub(super) enum CredentialVerifier {
@@ -36,12 +36,12 @@ pub(super) enum CredentialVerifier {
 impl CredentialVerifier {
     /// Builds a verifier without contacting any server. Fails if the settings are invalid.
     pub(super) fn new(
-        service: &Service,
+        providers: &Providers,
         name: &ScopedId,
         protocol: &Protocol,
         secret: Option<Zeroizing<String>>,
     ) -> Result<Self, Error> {
-        let fetcher = service.settings.providers.fetcher(name, protocol)?;
+        let fetcher = providers.settings.fetcher(name, protocol)?;
         let built = match protocol {
             #[cfg(feature = "oidc")]
             Protocol::Oidc(settings) => {
@@ -50,9 +50,9 @@ impl CredentialVerifier {
             #[cfg(feature = "saml")]
             Protocol::Saml(settings) => {
                 let [entity, callback] =
-                    ["metadata", "callback"].map(|route| service.provider_url(route, name));
+                    ["metadata", "callback"].map(|route| providers.url(route, name));
                 saml::Checker::new(settings, &entity, &callback)
-                    .map(|saml| Self::Saml(saml.into(), service.busy.clone()))
+                    .map(|saml| Self::Saml(saml.into(), providers.cpu_pool.clone()))
             }
             Protocol::Certificate(settings) => certificate::Checker::new(settings, fetcher)
                 .map(|checker| Self::Certificate(checker.into())),

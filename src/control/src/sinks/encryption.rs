@@ -1,7 +1,9 @@
 //! Validates a sink's settings and encrypts its credentials before a proposal.
 
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_cdc::sinks::{Invalid, SinkType, checked_credentials, fresh_signing_secret};
+use peat_gateway_cdc::sinks::{
+    Invalid, NodeSettings, SinkType, checked_credentials, fresh_signing_secret,
+};
 use peat_gateway_keys::SecretKind;
 use peat_gateway_state::command::DELIVERY_FROM;
 use peat_gateway_state::ids::{OrgId, SinkId};
@@ -9,61 +11,39 @@ use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{SealedSecret, Sink, SinkKind};
 
-use super::{existing_sink, sink_id};
+use super::{Sinks, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
-use crate::{Call, Error, Kind, Reply, Service, binding, org_id, seal_domain};
+use crate::{Call, Error, Kind, Reply, binding, org_id, seal_domain};
 
-impl Service {
+impl Sinks {
     /// Returns the names of a sink's credentials and, if known, when they were set (Unix ms).
     ///
     /// # Errors
     /// `not_found`; `key_provider_unavailable`, because the names are encrypted along with the values.
-    pub async fn sink_credential_names(
+    pub async fn credential_names(
         &self,
         call: &Call,
         (org, sink): (&str, &str),
     ) -> Result<Reply<(Vec<&'static str>, Option<u64>)>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let (stored, index) = {
-            let snapshot = self.read(call).await?;
+            let snapshot = self.store.read(call).await?;
             let sink = existing_sink(&snapshot, &org_id(org)?, &sink_id(sink)?)?;
             let sealed = query::sink_credentials(snapshot.reader(), &sink.org_id, &sink.sink_id)?;
             (StoredSink { sink, sealed, seal_domain: seal_domain(&snapshot)? }, snapshot.index())
         };
-        let names = self.open(&stored).await?.unwrap_or_default().names();
+        let names = self.decrypt(&stored).await?.unwrap_or_default().names();
         Ok(Reply { value: (names, stored.sink.credentials_set_at), index })
     }
 
-    /// Normalizes and validates a sink's settings. Any password in them is moved to the credentials.
-    pub(crate) fn checked_type(
-        &self,
-        call: &Call,
-        org: &str,
-        given: &SinkKind,
-        credentials: &mut Option<SinkCredentials>,
-    ) -> Result<SinkType, Error> {
-        // Only webhooks are blocked from private addresses. A broker can redirect clients to any other server,
-        // and files fill the node's disk.
-        if given.name() != "Webhook" {
-            authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))?;
-        }
-        let refuse = |invalid| {
-            refusal(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
-        };
-        let mut settings = SinkType::read(given).map_err(refuse)?;
-        settings.kind_mut().tidy(credentials);
-        settings.check(&self.settings.sinks).map_err(refuse)?;
-        Ok(settings)
-    }
-
     /// Reads a sink and its encrypted credentials.
-    pub(super) async fn stored(
+    pub(super) async fn read_stored(
         &self,
         call: &Call,
         org: &OrgId,
         sink: &SinkId,
     ) -> Result<Option<StoredSink>, Error> {
-        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         let Some(sink) = query::sink(snapshot.reader(), org, sink)? else {
             return Ok(None);
         };
@@ -79,7 +59,7 @@ impl Service {
         kind: Option<&SinkType>,
         given: Option<SinkCredentials>,
     ) -> Result<(Option<SealedSecret>, Option<SecretText>), Error> {
-        let old = self.open(stored).await?;
+        let old = self.decrypt(stored).await?;
         let before = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
         let kind = kind.unwrap_or(&before);
         let Some(given) = given else {
@@ -116,12 +96,12 @@ impl Service {
         };
         let version = stored.sealed.as_ref().map_or(0, |sealed| sealed.record_version) + 1;
         let Sink { org_id, sink_id, .. } = &stored.sink;
-        let sealed = self.seal(call, org_id, sink_id, version, &credentials).await?;
+        let sealed = self.encrypt(call, org_id, sink_id, version, &credentials).await?;
         Ok((Some(sealed), made))
     }
 
     /// Encrypts credentials for one version of a sink's record.
-    pub(super) async fn seal(
+    pub(super) async fn encrypt(
         &self,
         call: &Call,
         org: &OrgId,
@@ -129,7 +109,7 @@ impl Service {
         record_version: u64,
         credentials: &SinkCredentials,
     ) -> Result<SealedSecret, Error> {
-        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         let seal_domain = seal_domain(&snapshot)?;
         // `apply` can't inspect encrypted data, so the version is checked here.
         let version = query::settings(snapshot.reader())?.map(|settings| settings.version);
@@ -147,7 +127,10 @@ impl Service {
     }
 
     /// Decrypts a sink's credentials. Returns `None` if it has none.
-    pub(super) async fn open(&self, stored: &StoredSink) -> Result<Option<SinkCredentials>, Error> {
+    pub(super) async fn decrypt(
+        &self,
+        stored: &StoredSink,
+    ) -> Result<Option<SinkCredentials>, Error> {
         let Some(sealed) = &stored.sealed else {
             return Ok(None);
         };
@@ -160,12 +143,12 @@ impl Service {
     }
 
     /// Returns the signing secret that a sink was created with, or `None` once it has been changed or deleted.
-    pub(super) async fn first_secret(
+    pub(super) async fn initial_secret(
         &self,
         sink: &Sink,
         index: u64,
     ) -> Result<Option<SecretText>, Error> {
-        let snapshot = self.read_newest(index).await?;
+        let snapshot = self.store.read_linearizable(index).await?;
         let sealed = query::sink_credentials(snapshot.reader(), &sink.org_id, &sink.sink_id)?;
         let Some(sealed) = sealed.filter(|sealed| sealed.record_version == 1) else {
             return Ok(None);
@@ -173,9 +156,31 @@ impl Service {
         let seal_domain = seal_domain(&snapshot)?;
         drop(snapshot);
         let stored = StoredSink { sink: sink.clone(), sealed: Some(sealed), seal_domain };
-        let opened = self.open(&stored).await?.unwrap_or_default();
+        let opened = self.decrypt(&stored).await?.unwrap_or_default();
         Ok(opened.signing_secrets.into_iter().next())
     }
+}
+
+/// Normalizes and validates a sink's settings. Any password in them is moved to the credentials.
+pub(crate) fn checked_type(
+    node: &NodeSettings,
+    call: &Call,
+    org: &str,
+    given: &SinkKind,
+    credentials: &mut Option<SinkCredentials>,
+) -> Result<SinkType, Error> {
+    // Only webhooks are blocked from private addresses. A broker can redirect clients to any other server,
+    // and files fill the node's disk.
+    if given.name() != "Webhook" {
+        authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))?;
+    }
+    let refuse = |invalid| {
+        refusal(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
+    };
+    let mut settings = SinkType::read(given).map_err(refuse)?;
+    settings.kind_mut().tidy(credentials);
+    settings.check(node).map_err(refuse)?;
+    Ok(settings)
 }
 
 /// A stored sink with its encrypted credentials.

@@ -4,9 +4,10 @@ use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::SinkFilter;
 
-use crate::{Call, Error, Service};
+use super::Sinks;
+use crate::{Call, Error};
 
-impl Service {
+impl Sinks {
     /// Rejects a filter with a name that can never match. A formation already in the sink's filter
     /// is accepted even if it has been deleted since.
     pub(super) async fn check_filter(
@@ -26,7 +27,7 @@ impl Service {
         if filter.app_ids.is_empty() {
             return Ok(());
         }
-        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         let reader = snapshot.reader();
         if query::organization(reader, org)?.is_none() {
             // `apply` rejects the request or, for a retry, returns the earlier result.

@@ -6,8 +6,10 @@ use peat_gateway_state::{Command, Outcome, query};
 
 use super::{existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
+use crate::audit::accesses::AccessLog;
 use crate::journal::{Event, shown};
-use crate::{Call, Error, Page, Reply, Service, org_id, unexpected};
+use crate::store::Store;
+use crate::{Call, Error, Page, Reply, org_id, unexpected};
 
 /// A dead letter together with its event.
 #[derive(Clone, Debug, PartialEq)]
@@ -18,12 +20,23 @@ pub struct OpenedLetter {
     pub event: Event,
 }
 
-impl Service {
+/// Lists, redrives and discards dead letters.
+#[derive(Clone)]
+pub struct DeadLetters {
+    store: Store,
+    access_log: AccessLog,
+}
+
+impl DeadLetters {
+    pub(crate) fn new(store: Store, access_log: AccessLog) -> Self {
+        Self { store, access_log }
+    }
+
     /// Lists a sink's dead letters that match `choice`, ordered by sequence number, starting after `after`.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn letters(
+    pub async fn list(
         &self,
         call: &Call,
         (org, sink): (&str, &str),
@@ -33,7 +46,7 @@ impl Service {
     ) -> Result<Reply<Page<DeadLetter>>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
         // Reading all dead letters is safe, because their number per sink is bounded.
         let mut letters = query::letters(snapshot.reader(), &org, &sink, after, usize::MAX)?;
@@ -45,7 +58,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn letter(
+    pub async fn get(
         &self,
         call: &Call,
         (org, sink): (&str, &str),
@@ -55,7 +68,7 @@ impl Service {
         // A dead letter exposes a document's content, so the caller must also be allowed to read the journal.
         authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
         let letter = query::letter(snapshot.reader(), &org, &sink, sequence)?;
         let event = query::letter_event(snapshot.reader(), &org, &sink, sequence)?;
@@ -63,7 +76,13 @@ impl Service {
             return Err(Error::not_found("dead letter", &sequence.to_string()));
         };
         let target = format!("sink/{org}/{sink}/{sequence}: {}/{}", letter.app_id, letter.document);
-        self.note_access(call, snapshot.reader(), Some(&org), AuditAction::ReadLetter, target)?;
+        self.access_log.record(
+            call,
+            snapshot.reader(),
+            Some(&org),
+            AuditAction::ReadLetter,
+            target,
+        )?;
         let value = OpenedLetter { letter, event: shown(&org, event)? };
         Ok(Reply { value, index: snapshot.index() })
     }
@@ -72,7 +91,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `version_not_enabled`.
-    pub async fn redrive_letters(
+    pub async fn redrive(
         &self,
         call: &Call,
         of: (&str, &str),
@@ -87,14 +106,14 @@ impl Service {
         }
         let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
         let command = RedriveLetters { org_id, sink_id, choice };
-        counted(self.propose(call, Command::RedriveLetters(command)).await?)
+        counted(self.store.propose(call, Command::RedriveLetters(command)).await?)
     }
 
     /// Permanently discards dead letters and returns their number. With `dry_run`, only counts them.
     ///
     /// # Errors
     /// `not_found`, `invalid_reason`, `version_not_enabled`.
-    pub async fn discard_letters(
+    pub async fn discard(
         &self,
         call: &Call,
         of: (&str, &str),
@@ -108,7 +127,7 @@ impl Service {
         }
         let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
         let command = DiscardLetters { org_id, sink_id, choice, reason };
-        counted(self.propose(call, Command::DiscardLetters(command)).await?)
+        counted(self.store.propose(call, Command::DiscardLetters(command)).await?)
     }
 
     async fn count(
@@ -118,7 +137,7 @@ impl Service {
         choice: &LetterChoice,
         is_meant: impl Fn(&DeadLetter) -> bool,
     ) -> Result<Reply<u64>, Error> {
-        let found = self.letters(call, of, choice, None, usize::MAX).await?;
+        let found = self.list(call, of, choice, None, usize::MAX).await?;
         Ok(found.map(|page| page.items.iter().filter(|letter| is_meant(letter)).count() as u64))
     }
 }

@@ -6,9 +6,12 @@ pub mod letters;
 pub mod status;
 mod test_delivery;
 
+use std::sync::Arc;
+
 use peat_gateway_api_types::invisible_chars::is_hidden;
-use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
+use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
+use peat_gateway_keys::Keyring;
 use peat_gateway_state::command::{
     CreateSink, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget, UpdateSink,
 };
@@ -17,8 +20,10 @@ use peat_gateway_state::record::{DeliveryOrder, Sink, SinkFilter, SinkKind, Sink
 use peat_gateway_state::{Command, Outcome, query};
 
 use crate::access::{Operation, Resource, authorize};
-use crate::{Call, Error, Page, Reply, Service, Snapshot, org_id, unexpected};
-use encryption::complete;
+use crate::audit::accesses::AccessLog;
+use crate::store::Store;
+use crate::{Call, Error, Page, Reply, Snapshot, org_id, unexpected};
+use encryption::{checked_type, complete};
 
 /// The request to create a sink.
 #[derive(Clone, Debug)]
@@ -81,14 +86,32 @@ pub struct WrittenSink {
     pub signing_secret: Option<SecretText>,
 }
 
-impl Service {
+/// Manages and tests sinks, and reports their progress.
+#[derive(Clone)]
+pub struct Sinks {
+    store: Store,
+    keyring: Keyring,
+    sink_settings: Arc<NodeSettings>,
+    access_log: AccessLog,
+}
+
+impl Sinks {
+    pub(crate) fn new(
+        store: Store,
+        keyring: Keyring,
+        sink_settings: Arc<NodeSettings>,
+        access_log: AccessLog,
+    ) -> Self {
+        Self { store, keyring, sink_settings, access_log }
+    }
+
     /// Creates a sink. For a webhook without a signing secret, generates one and returns it only in this
     /// response. A retry with the same idempotency key returns it again.
     ///
     /// # Errors
     /// `invalid_sink_type`, `invalid_filter`, `invalid_credentials`, `organization_not_found`,
     /// `quota_exceeded`, `key_provider_unavailable`.
-    pub async fn create_sink(
+    pub async fn create(
         &self,
         call: &Call,
         org: &str,
@@ -96,12 +119,13 @@ impl Service {
     ) -> Result<Reply<WrittenSink>, Error> {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org_id = org_id(org)?;
-        let settings = self.checked_type(call, org, &new.sink_type, &mut new.credentials)?;
+        let settings =
+            checked_type(&self.sink_settings, call, org, &new.sink_type, &mut new.credentials)?;
         self.check_filter(call, &org_id, None, &new.filter).await?;
         let (credentials, made) = complete(new.credentials, Vec::new(), &settings)?;
         let sink_id = SinkId::from_trusted(ulid::Ulid::generate().to_string());
         let sealed = match &credentials {
-            Some(credentials) => Some(self.seal(call, &org_id, &sink_id, 1, credentials).await?),
+            Some(credentials) => Some(self.encrypt(call, &org_id, &sink_id, 1, credentials).await?),
             None => None,
         };
         let command = Command::CreateSink(CreateSink {
@@ -114,15 +138,15 @@ impl Service {
             order: new.order,
             attempts_max: new.attempts_max,
             name: checked_name(new.name)?.filter(|name| !name.is_empty()),
-            unwrap_value: match self.cluster.cluster_version() >= PEAT_NODE_FROM {
+            unwrap_value: match self.store.cluster_version() >= PEAT_NODE_FROM {
                 true => new.unwrap_value.or(Some(true)),
                 false => new.unwrap_value.filter(|unwraps| *unwraps),
             },
         });
-        let Reply { value: sink, index } = sink(self.propose(call, command).await?)?;
+        let Reply { value: sink, index } = sink(self.store.propose(call, command).await?)?;
         let signing_secret = match made {
             // This is a retry, so the sink and its secret come from the first attempt.
-            Some(_) if sink.sink_id != sink_id => self.first_secret(&sink, index).await?,
+            Some(_) if sink.sink_id != sink_id => self.initial_secret(&sink, index).await?,
             made => made,
         };
         Ok(Reply { value: WrittenSink { sink, signing_secret }, index })
@@ -132,7 +156,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found` if the organization doesn't exist.
-    pub async fn sinks(
+    pub async fn list(
         &self,
         call: &Call,
         org: &str,
@@ -141,17 +165,17 @@ impl Service {
     ) -> Result<Reply<Page<Sink>>, Error> {
         let asked = (call, Operation::ReadSink);
         let page = (after.map(SinkId::from_trusted), limit);
-        self.page_of_organization(asked, org, page, query::sinks).await
+        self.store.page_of_organization(asked, org, page, query::sinks).await
     }
 
     /// Returns a sink.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn sink(&self, call: &Call, org: &str, sink: &str) -> Result<Reply<Sink>, Error> {
+    pub async fn get(&self, call: &Call, org: &str, sink: &str) -> Result<Reply<Sink>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let value = existing_sink(&snapshot, &org, &sink)?;
         Ok(Reply { value, index: snapshot.index() })
     }
@@ -162,7 +186,7 @@ impl Service {
     /// `not_found`, `precondition_failed`, `invalid_sink_type`, `invalid_filter`,
     /// `invalid_credentials`; `record_version_conflict` if another request changed the credentials
     /// concurrently; `credentials_required` if the sink moves to another server.
-    pub async fn update_sink(
+    pub async fn update(
         &self,
         call: &Call,
         org: &str,
@@ -174,7 +198,9 @@ impl Service {
         let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
         let settings = changes
             .sink_type
-            .map(|given| self.checked_type(call, org, &given, &mut changes.credentials))
+            .map(|given| {
+                checked_type(&self.sink_settings, call, org, &given, &mut changes.credentials)
+            })
             .transpose()?;
         let mut command = UpdateSink {
             org_id: org_id.clone(),
@@ -196,7 +222,7 @@ impl Service {
         if command.sink_type.is_some() || changes.credentials.is_some() {
             // If the sink no longer exists, `apply` rejects the request or, for a retry, returns the earlier
             // result.
-            let stored = self.stored(call, &org_id, &sink_id).await?;
+            let stored = self.read_stored(call, &org_id, &sink_id).await?;
             if let Some(stored) = stored {
                 let (sealed, secret) = self
                     .new_credentials(call, &stored, settings.as_ref(), changes.credentials)
@@ -205,7 +231,7 @@ impl Service {
             }
         }
         let Reply { value: sink, index } =
-            sink(self.propose(call, Command::UpdateSink(command)).await?)?;
+            sink(self.store.propose(call, Command::UpdateSink(command)).await?)?;
         Ok(Reply { value: WrittenSink { sink, signing_secret: made }, index })
     }
 
@@ -213,7 +239,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_position`, `version_not_enabled`.
-    pub async fn seek_sink(
+    pub async fn seek(
         &self,
         call: &Call,
         of: (&str, &str),
@@ -225,19 +251,19 @@ impl Service {
         let to = match seek {
             Seek::To(target) => target,
             Seek::Time(time_ms) => {
-                let snapshot = self.read_newest(call.consistency.min_index).await?;
+                let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
                 SeekTarget::Sequence(query::sequence_at(snapshot.reader(), &org_id, time_ms)?)
             }
         };
         let command = SeekSink { org_id, sink_id, expected_revision, to };
-        sink(self.propose(call, Command::SeekSink(command)).await?)
+        sink(self.store.propose(call, Command::SeekSink(command)).await?)
     }
 
     /// Deletes a sink with its credentials and cursor.
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`.
-    pub async fn delete_sink(
+    pub async fn delete(
         &self,
         call: &Call,
         org: &str,
@@ -247,7 +273,7 @@ impl Service {
         authorize(&call.caller, Operation::DeleteSink, Resource::Organization(org))?;
         let command =
             DeleteSink { org_id: org_id(org)?, sink_id: sink_id(sink)?, expected_revision };
-        let reply = self.propose(call, Command::DeleteSink(command)).await?;
+        let reply = self.store.propose(call, Command::DeleteSink(command)).await?;
         Ok(reply.map(|_| ()))
     }
 }

@@ -9,9 +9,9 @@ use peat_gateway_state::record::{Attempt, Cursor, HaltCause, LetterState, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use serde::Serialize;
 
-use super::{existing_sink, sink_id};
+use super::{Sinks, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
-use crate::{Call, Error, Reply, Service, org_id};
+use crate::{Call, Error, Reply, org_id};
 
 /// A sink's delivery progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,48 +80,44 @@ impl From<SinkStatus> for api_types::SinkStatus {
     }
 }
 
-impl Service {
+impl Sinks {
     /// Returns a sink's delivery progress.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn sink_progress(
+    pub async fn progress(
         &self,
         call: &Call,
         org: &str,
         sink: &str,
     ) -> Result<Reply<Progress>, Error> {
-        self.read_of_sink(call, (org, sink), progress).await
+        self.read_sink(call, (org, sink), progress).await
     }
 
     /// Returns a sink's delivery status.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn sink_status(
-        &self,
-        call: &Call,
-        of: (&str, &str),
-    ) -> Result<Reply<SinkStatus>, Error> {
-        self.read_of_sink(call, of, status).await
+    pub async fn status(&self, call: &Call, of: (&str, &str)) -> Result<Reply<SinkStatus>, Error> {
+        self.read_sink(call, of, status).await
     }
 
     /// Returns a sink's most recent delivery attempts, oldest first.
     ///
     /// # Errors
     /// `not_found`.
-    pub async fn sink_attempts(
+    pub async fn list_attempts(
         &self,
         call: &Call,
         of: (&str, &str),
     ) -> Result<Reply<Vec<Attempt>>, Error> {
-        self.read_of_sink(call, of, |reader, sink| {
+        self.read_sink(call, of, |reader, sink| {
             Ok(query::sink_history(reader, &sink.org_id, &sink.sink_id)?.attempts)
         })
         .await
     }
 
-    async fn read_of_sink<T>(
+    async fn read_sink<T>(
         &self,
         call: &Call,
         (org, sink): (&str, &str),
@@ -129,7 +125,7 @@ impl Service {
     ) -> Result<Reply<T>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
-        let snapshot = self.read(call).await?;
+        let snapshot = self.store.read(call).await?;
         let sink = existing_sink(&snapshot, &org, &sink)?;
         Ok(Reply { value: read(snapshot.reader(), &sink)?, index: snapshot.index() })
     }

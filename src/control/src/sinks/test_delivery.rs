@@ -10,27 +10,27 @@ use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Attempt, AuditAction, SinkFilter};
 
-use super::encryption::complete;
-use super::{NewSink, sink_id};
+use super::encryption::{checked_type, complete};
+use super::{NewSink, Sinks, sink_id};
 use crate::access::{Operation, Resource, authorize};
-use crate::{Call, Error, Reply, Service, existing_organization, org_id};
+use crate::{Call, Error, Reply, existing_organization, org_id};
 
-impl Service {
+impl Sinks {
     /// Sends a test event to a sink, even if it is disabled. A failed delivery is a result, not an error.
     ///
     /// # Errors
     /// `not_found`, `key_provider_unavailable`.
-    pub async fn test_sink(
+    pub async fn test(
         &self,
         call: &Call,
         (org, sink): (&str, &str),
     ) -> Result<Reply<Attempt>, Error> {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let stored = self.stored(call, &org, &sink_id(sink)?).await?;
+        let stored = self.read_stored(call, &org, &sink_id(sink)?).await?;
         let stored = stored.ok_or_else(|| Error::not_found("sink", sink))?;
         let settings = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
-        let credentials = self.open(&stored).await?;
+        let credentials = self.decrypt(&stored).await?;
         self.send_test(call, (&org, sink), &settings, credentials, &stored.sink.filter).await
     }
 
@@ -38,7 +38,7 @@ impl Service {
     ///
     /// # Errors
     /// `not_found`, `invalid_sink_type`, `invalid_filter`, `invalid_credentials`.
-    pub async fn test_new_sink(
+    pub async fn test_new(
         &self,
         call: &Call,
         org: &str,
@@ -46,8 +46,13 @@ impl Service {
     ) -> Result<Reply<Attempt>, Error> {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let settings =
-            self.checked_type(call, org.as_str(), &new.sink_type, &mut new.credentials)?;
+        let settings = checked_type(
+            &self.sink_settings,
+            call,
+            org.as_str(),
+            &new.sink_type,
+            &mut new.credentials,
+        )?;
         self.check_filter(call, &org, None, &new.filter).await?;
         let (credentials, _) = complete(new.credentials, Vec::new(), &settings)?;
         self.send_test(call, (&org, "new"), &settings, credentials, &new.filter).await
@@ -61,10 +66,16 @@ impl Service {
         credentials: Option<SinkCredentials>,
         filter: &SinkFilter,
     ) -> Result<Reply<Attempt>, Error> {
-        let snapshot = self.read_newest(call.consistency.min_index).await?;
+        let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         existing_organization(&snapshot, org)?;
         let target = format!("sink/{org}/{sink}: {}", destination(&settings.stored()));
-        self.note_access(call, snapshot.reader(), Some(org), AuditAction::TestSink, target)?;
+        self.access_log.record(
+            call,
+            snapshot.reader(),
+            Some(org),
+            AuditAction::TestSink,
+            target,
+        )?;
         // Use a real formation, so that the event goes to a topic or subject that real events use.
         let first = query::formations(snapshot.reader(), org, None, 1)?
             .pop()
@@ -81,7 +92,7 @@ impl Service {
         let opened = settings.open(&OpenContext::for_trial(
             org,
             &credentials.unwrap_or_default(),
-            &self.settings.sinks,
+            &self.sink_settings,
         ));
         let result = match opened {
             Ok(destination) => destination.deliver(&events).await,

@@ -26,7 +26,7 @@ async fn live_through(service: &Service, app: &str) {
         static_peers: Vec::new(),
         enrollment: None,
     };
-    service.create_formation(&call(), "acme", formation).await.unwrap();
+    service.formations.create(&call(), "acme", formation).await.unwrap();
     let token = NewToken {
         app_id: app.to_owned(),
         label: "drones".to_owned(),
@@ -36,7 +36,7 @@ async fn live_through(service: &Service, app: &str) {
         permissions: 0,
         certificate_validity_ms: None,
     };
-    let token = service.create_token(&call(), "acme", token).await.unwrap().value.token;
+    let token = service.enrollment_tokens.create(&call(), "acme", token).await.unwrap().value.token;
     let certificate = NewCertificate {
         node_id: "drone".to_owned(),
         key: PublicKey(SigningKey::from_bytes(&[1; 32]).verifying_key().to_bytes()),
@@ -44,9 +44,9 @@ async fn live_through(service: &Service, app: &str) {
         permissions: 0,
         validity_ms: None,
     };
-    service.issue_certificate(&call(), "acme", app, certificate).await.unwrap();
-    service.revoke_token(&call(), "acme", token.token_id.as_str()).await.unwrap();
-    service.delete_token(&call(), "acme", token.token_id.as_str()).await.unwrap();
+    service.certificates.issue(&call(), "acme", app, certificate).await.unwrap();
+    service.enrollment_tokens.revoke(&call(), "acme", token.token_id.as_str()).await.unwrap();
+    service.enrollment_tokens.delete(&call(), "acme", token.token_id.as_str()).await.unwrap();
 }
 
 /// Pages through a formation's log back to its first entry.
@@ -55,7 +55,8 @@ async fn follow(service: &Service, app: &str, limit: usize) -> Vec<AuditEntry> {
     let mut before = None;
     loop {
         let page = service
-            .audit(
+            .audit
+            .search(
                 &call(),
                 Some("acme"),
                 Search { app: Some(app.into()), before, ..Search::default() },
@@ -98,10 +99,10 @@ async fn count_scans_a_bounded_part_of_the_chain_and_reports_where_to_continue()
         live_through(&service, app).await;
     }
     let count = async |search, scanned_max| {
-        let reply = service.count_audit(&call(), Some("acme"), search, scanned_max).await;
+        let reply = service.audit.count(&call(), Some("acme"), search, scanned_max).await;
         reply.map(|reply| (reply.value.matches, reply.value.before)).unwrap()
     };
-    let all = service.audit(&call(), Some("acme"), Search::default(), 100).await.unwrap();
+    let all = service.audit.search(&call(), Some("acme"), Search::default(), 100).await.unwrap();
     let last = all.value.entries.len() as u64;
     assert_eq!(count(Search::default(), 1).await, (last, None));
     assert_eq!(count(Search { after: Some(u64::MAX), ..Search::default() }, 1).await, (0, None));

@@ -72,7 +72,7 @@ fn new_formation(policy: EnrollmentPolicy) -> NewFormation {
 
 async fn formation(policy: EnrollmentPolicy) -> (Service, Arc<Memory>) {
     let (service, cluster) = service().await;
-    service.create_formation(&call(), "acme", new_formation(policy)).await.unwrap();
+    service.formations.create(&call(), "acme", new_formation(policy)).await.unwrap();
     (service, cluster)
 }
 
@@ -93,7 +93,7 @@ async fn token(service: &Service, max_uses: Option<u32>) -> (String, String) {
 }
 
 async fn token_of(service: &Service, new: NewToken) -> (String, String) {
-    let made = service.create_token(&call(), "acme", new).await.unwrap().value;
+    let made = service.enrollment_tokens.create(&call(), "acme", new).await.unwrap().value;
     (made.token.token_id.as_str().to_owned(), made.secret.unwrap().as_str().to_owned())
 }
 
@@ -113,7 +113,7 @@ async fn a_device_with_a_token_gets_what_it_needs_to_join_the_mesh() {
     let (token_id, secret) = token(&service, Some(1)).await;
     let signed = proof(Purpose::Enroll, 1, "drone-1", now_ms());
     let applicant_1 = applicant(1, "drone-1", Some(&secret));
-    let first = service.enroll_with_proof(applicant_1, &signed).await.unwrap();
+    let first = service.enrollment.enroll_with_proof(applicant_1, &signed).await.unwrap();
     let first = enrolled(first.value);
     accepted_by_the_mesh(&first);
     assert!(first.formation_secret.is_some());
@@ -122,11 +122,11 @@ async fn a_device_with_a_token_gets_what_it_needs_to_join_the_mesh() {
     assert!(matches!(grounds, Grounds::Token(id) if id.as_str() == token_id), "{grounds:?}");
     assert!(first.renew_after.unwrap() > now_ms());
     // If the response was lost, the same key gets the same certificate again. Another key is rejected.
-    let again = service.enroll(applicant(1, "drone-1", Some(&secret))).await.unwrap();
+    let again = service.enrollment.enroll(applicant(1, "drone-1", Some(&secret))).await.unwrap();
     assert_eq!(enrolled(again.value).certificate, first.certificate);
-    let other = service.enroll(applicant(2, "drone-2", Some(&secret))).await;
+    let other = service.enrollment.enroll(applicant(2, "drone-2", Some(&secret))).await;
     assert_eq!(code_of(other), "token_refused");
-    let used = service.token(&call(), "acme", &token_id).await.unwrap().value;
+    let used = service.enrollment_tokens.get(&call(), "acme", &token_id).await.unwrap().value;
     assert_eq!(used.uses, 1);
 }
 
@@ -136,7 +136,7 @@ async fn single_use_token_enrolls_one_of_forty_concurrent_devices() {
     let (_, secret) = token(&service, Some(1)).await;
     let attempts = (1..=40).map(|number| {
         let applicant = applicant(number, &format!("drone-{number}"), Some(&secret));
-        service.enroll(applicant)
+        service.enrollment.enroll(applicant)
     });
     let results = futures_util::future::join_all(attempts).await;
     assert_eq!(results.iter().filter(|result| result.is_ok()).count(), 1);
@@ -149,7 +149,7 @@ async fn enrollment_fails_unless_the_policy_is_satisfied() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let (_, secret) = token(&service, None).await;
     let (_, other) = token(&service, None).await;
-    let enroll = |number, token| service.enroll(applicant(number, "drone", token));
+    let enroll = |number, token| service.enrollment.enroll(applicant(number, "drone", token));
     assert_eq!(code_of(enroll(1, None).await), "token_required");
     let (id, _) = secret.rsplit_once('_').unwrap();
     let (_, foreign) = other.rsplit_once('_').unwrap();
@@ -165,14 +165,14 @@ async fn enrollment_fails_unless_the_policy_is_satisfied() {
         (proof(Purpose::Enroll, 1, "drone", late), "proof_out_of_time"),
     ] {
         let applicant = applicant(1, "drone", Some(&secret));
-        assert_eq!(code_of(service.enroll_with_proof(applicant, &signed).await), code);
+        assert_eq!(code_of(service.enrollment.enroll_with_proof(applicant, &signed).await), code);
     }
     assert_eq!(
-        code_of(service.enroll(applicant(1, "a\nb", Some(&secret))).await),
+        code_of(service.enrollment.enroll(applicant(1, "a\nb", Some(&secret))).await),
         "invalid_node_id"
     );
     let elsewhere = Applicant { app: "beta".to_owned(), ..applicant(1, "drone", Some(&secret)) };
-    assert_eq!(code_of(service.enroll(elsewhere).await), "not_found");
+    assert_eq!(code_of(service.enrollment.enroll(elsewhere).await), "not_found");
 }
 
 #[tokio::test]
@@ -181,15 +181,17 @@ async fn token_guessing_is_rate_limited_without_locking_out_neighbors() {
     let (_, secret) = token(&service, None).await;
     let mut codes = Vec::new();
     for _ in 0..40 {
-        codes.push(code_of(service.enroll(applicant(1, "drone", Some("peat_A_b"))).await));
+        codes.push(code_of(
+            service.enrollment.enroll(applicant(1, "drone", Some("peat_A_b"))).await,
+        ));
     }
     assert_eq!(codes.last().map(String::as_str), Some("too_many_attempts"));
     // A neighbor shares the guessing device's address.
     let neighbour =
         || Applicant { source: "192.0.2.1".to_owned(), ..applicant(2, "neighbour", Some(&secret)) };
-    let first = enrolled(service.enroll(neighbour()).await.unwrap().value);
+    let first = enrolled(service.enrollment.enroll(neighbour()).await.unwrap().value);
     let without_token = Applicant { token: None, ..neighbour() };
-    enrolled(service.enroll(without_token).await.unwrap().value);
+    enrolled(service.enrollment.enroll(without_token).await.unwrap().value);
     let renewal = Renewal {
         org: "acme".to_owned(),
         app: "alpha".to_owned(),
@@ -198,32 +200,42 @@ async fn token_guessing_is_rate_limited_without_locking_out_neighbors() {
         source: "192.0.2.1".to_owned(),
         request_id: "test".to_owned(),
     };
-    assert!(service.renew_certificate(renewal).await.is_ok());
+    assert!(service.enrollment.renew(renewal).await.is_ok());
     let stranger = Applicant { token: None, key: public(3), ..neighbour() };
-    assert_eq!(code_of(service.enroll(stranger).await), "too_many_attempts");
-    enrolled(service.enroll(applicant(4, "elsewhere", Some(&secret))).await.unwrap().value);
+    assert_eq!(code_of(service.enrollment.enroll(stranger).await), "too_many_attempts");
+    enrolled(
+        service.enrollment.enroll(applicant(4, "elsewhere", Some(&secret))).await.unwrap().value,
+    );
 }
 
 #[tokio::test]
 async fn malformed_requests_are_rate_limited() {
     let (service, _) = formation(EnrollmentPolicy::Open).await;
     for _ in 0..30 {
-        service.device_refused("192.0.2.1", "acme");
+        service.enrollment.count_rejection("192.0.2.1", "acme");
     }
-    let refused = service.enroll(applicant(1, "drone", None)).await;
+    let refused = service.enrollment.enroll(applicant(1, "drone", None)).await;
     assert_eq!(code_of(refused), "too_many_attempts");
-    enrolled(service.enroll(applicant(2, "drone", None)).await.unwrap().value);
+    enrolled(service.enrollment.enroll(applicant(2, "drone", None)).await.unwrap().value);
 }
 
 #[tokio::test]
 async fn repeatedly_rejected_device_leaves_one_audit_entry() {
     let (service, _) = formation(EnrollmentPolicy::Open).await;
-    service.enroll(applicant(1, "hq", None)).await.unwrap();
+    service.enrollment.enroll(applicant(1, "hq", None)).await.unwrap();
     for _ in 0..10 {
-        assert_eq!(code_of(service.enroll(applicant(2, "hq", None)).await), "node_id_taken");
+        assert_eq!(
+            code_of(service.enrollment.enroll(applicant(2, "hq", None)).await),
+            "node_id_taken"
+        );
     }
-    let audit =
-        service.audit(&call(), Some("acme"), Search::default(), 100).await.unwrap().value.entries;
+    let audit = service
+        .audit
+        .search(&call(), Some("acme"), Search::default(), 100)
+        .await
+        .unwrap()
+        .value
+        .entries;
     assert_eq!(audit.iter().filter(|entry| entry.result == "node_id_taken").count(), 1);
 }
 
@@ -236,12 +248,21 @@ async fn genesis_of_a_deleted_formation_is_rejected_in_its_successor() {
         let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
         snapshot.reader().get(Space::Genesis, &key).unwrap().unwrap()
     };
-    service.delete_formation(&call(), "acme", "alpha", None).await.unwrap();
-    service.create_formation(&call(), "acme", new_formation(EnrollmentPolicy::Open)).await.unwrap();
-    service.enroll(applicant(1, "a", None)).await.unwrap();
+    service.formations.delete(&call(), "acme", "alpha", None).await.unwrap();
+    service
+        .formations
+        .create(&call(), "acme", new_formation(EnrollmentPolicy::Open))
+        .await
+        .unwrap();
+    service.enrollment.enroll(applicant(1, "a", None)).await.unwrap();
     cluster.put_back(Space::Genesis, key, old);
-    let enrolled = service.enroll(applicant(2, "b", None)).await.map(drop).unwrap_err();
-    let exported = service.mesh_credentials(&call(), "acme", "alpha").await.map(drop).unwrap_err();
+    let enrolled = service.enrollment.enroll(applicant(2, "b", None)).await.map(drop).unwrap_err();
+    let exported = service
+        .formations
+        .export_credentials(&call(), "acme", "alpha")
+        .await
+        .map(drop)
+        .unwrap_err();
     for refused in [enrolled, exported] {
         assert_eq!(refused.kind, Kind::Internal);
         let cause = refused.source.expect("the error has a cause for the log").to_string();
@@ -254,10 +275,13 @@ async fn gateway_failures_do_not_count_against_a_device() {
     let (service, cluster) = formation(EnrollmentPolicy::Open).await;
     cluster.has_no_leader.store(true, Ordering::Relaxed);
     for _ in 0..40 {
-        assert_eq!(code_of(service.enroll(applicant(1, "drone", None)).await), "unavailable");
+        assert_eq!(
+            code_of(service.enrollment.enroll(applicant(1, "drone", None)).await),
+            "unavailable"
+        );
     }
     cluster.has_no_leader.store(false, Ordering::Relaxed);
-    enrolled(service.enroll(applicant(1, "drone", None)).await.unwrap().value);
+    enrolled(service.enrollment.enroll(applicant(1, "drone", None)).await.unwrap().value);
 }
 
 #[tokio::test]
@@ -266,15 +290,18 @@ async fn enrollment_that_cannot_be_signed_fails_without_consuming_the_token() {
     let (token_id, secret) = token(&service, Some(1)).await;
     let wrong_key = Keyring::local(Kek::from_bytes(&[8; 32]));
     let blind = Service::over(cluster, wrong_key, Settings::default());
-    assert!(blind.enroll(applicant(1, "drone", Some(&secret))).await.is_err());
-    assert_eq!(service.token(&call(), "acme", &token_id).await.unwrap().value.uses, 0);
-    enrolled(service.enroll(applicant(1, "drone", Some(&secret))).await.unwrap().value);
+    assert!(blind.enrollment.enroll(applicant(1, "drone", Some(&secret))).await.is_err());
+    assert_eq!(
+        service.enrollment_tokens.get(&call(), "acme", &token_id).await.unwrap().value.uses,
+        0
+    );
+    enrolled(service.enrollment.enroll(applicant(1, "drone", Some(&secret))).await.unwrap().value);
 }
 
 #[tokio::test]
 async fn open_formation_enrolls_anyone_and_shares_its_secret_only_if_configured() {
     let (service, _) = formation(EnrollmentPolicy::Open).await;
-    let first = enrolled(service.enroll(applicant(1, "a", None)).await.unwrap().value);
+    let first = enrolled(service.enrollment.enroll(applicant(1, "a", None)).await.unwrap().value);
     assert!(first.formation_secret.is_some());
     assert_eq!((first.certificate.tier, first.certificate.permissions), (Tier::Tactical, 0));
     let enrollment = Some(EnrollmentChanges {
@@ -283,8 +310,8 @@ async fn open_formation_enrolls_anyone_and_shares_its_secret_only_if_configured(
         mesh_access: None,
     });
     let changes = FormationChanges { enrollment, ..FormationChanges::default() };
-    service.update_formation(&call(), "acme", "alpha", None, changes).await.unwrap();
-    let second = enrolled(service.enroll(applicant(2, "b", None)).await.unwrap().value);
+    service.formations.update(&call(), "acme", "alpha", None, changes).await.unwrap();
+    let second = enrolled(service.enrollment.enroll(applicant(2, "b", None)).await.unwrap().value);
     assert!(second.formation_secret.is_none());
     assert_eq!((second.certificate.expires_at, second.renew_after), (0, None));
     accepted_by_the_mesh(&second);
@@ -301,7 +328,8 @@ async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
         validity_ms: None,
     };
     let may_enroll = new(1, "lead", permission::ENROLL | permission::RELAY);
-    let lead = service.issue_certificate(&call(), "acme", "alpha", may_enroll).await.unwrap().value;
+    let lead =
+        service.certificates.issue(&call(), "acme", "alpha", may_enroll).await.unwrap().value;
     let field = |issuer: u8, mesh_id: &str| {
         let lead = MeshCertificate::decode(&lead.encoded).unwrap();
         let mut claims = lead.claims().clone();
@@ -313,7 +341,7 @@ async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
     };
     let mesh_id = MeshCertificate::decode(&lead.encoded).unwrap().claims().mesh_id.clone();
     let call = call();
-    let register = |encoded| service.register_certificate(&call, "acme", "alpha", encoded);
+    let register = |encoded| service.certificates.register(&call, "acme", "alpha", encoded);
     assert_eq!(code_of(register(field(3, &mesh_id)).await), "issuer_refused");
     assert_eq!(code_of(register(field(1, "00000000")).await), "invalid_certificate");
     let mut damaged = field(1, &mesh_id);
@@ -322,11 +350,20 @@ async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
     let registered = register(field(1, &mesh_id)).await.unwrap().value;
     assert_eq!(registered.grounds, Grounds::Delegate(public(1)));
     let eject = Revoking { eject: true, ..Revoking::default() };
-    let ejected = service.revoke_certificate(&call, "acme", "alpha", "lead", eject).await;
+    let ejected = service.certificates.revoke(&call, "acme", "alpha", "lead", eject).await;
     assert_eq!(ejected.unwrap().value.1, 1);
-    let revoked = service.revocations(&call, "acme", "alpha", None, 10).await.unwrap().value.items;
+    let revoked = service
+        .certificates
+        .list_revocations(&call, "acme", "alpha", None, 10)
+        .await
+        .unwrap()
+        .value
+        .items;
     assert_eq!(revoked.len(), 2);
-    assert_eq!(code_of(service.certificate(&call, "acme", "alpha", "ghost").await), "not_found");
+    assert_eq!(
+        code_of(service.certificates.get(&call, "acme", "alpha", "ghost").await),
+        "not_found"
+    );
 }
 
 #[tokio::test]
@@ -335,7 +372,7 @@ async fn formation_and_providers_are_looked_up_with_one_linearizable_read() {
     let mut device = applicant(1, "a", None);
     device.vouching.shown = Some(Evidence::Token("opaque".to_owned()));
     memory.linearizable_reads.store(0, Ordering::Relaxed);
-    let refusal = service.enroll(device).await.err().unwrap();
+    let refusal = service.enrollment.enroll(device).await.err().unwrap();
     assert!(refusal.detail.contains("no enabled oidc provider"), "{refusal}");
     assert_eq!(memory.linearizable_reads.load(Ordering::Relaxed), 1);
 }

@@ -61,7 +61,7 @@ async fn with_formation() -> (Service, Arc<Memory>) {
         static_peers: Vec::new(),
         enrollment: None,
     };
-    service.create_formation(&call(), "acme", new).await.unwrap();
+    service.formations.create(&call(), "acme", new).await.unwrap();
     (service, cluster)
 }
 
@@ -73,24 +73,28 @@ async fn documents_are_built_from_their_changes_on_read() {
         change(&cluster, &mut document, value);
     }
     let listed = service
-        .documents(&call(), ("acme", "alpha"), Selection::default(), Position::ByKey(None), 10)
+        .documents
+        .list(&call(), ("acme", "alpha"), Selection::default(), Position::ByKey(None), 10)
         .await
         .unwrap()
         .value;
     assert_eq!(listed.items[0].doc_id.as_str(), KEY);
     let view = service
-        .document(&call(), "acme", "alpha", KEY, ReadOptions::default())
+        .documents
+        .get(&call(), "acme", "alpha", KEY, ReadOptions::default())
         .await
         .unwrap()
         .value;
     assert_eq!(view.content.get(), r#"{"value":3}"#);
     assert_eq!((view.document_sequence, view.heads.len()), (3, 1));
     assert_eq!(
-        code_of(service.document(&call(), "acme", "alpha", "no", ReadOptions::default()).await),
+        code_of(
+            service.documents.get(&call(), "acme", "alpha", "no", ReadOptions::default()).await
+        ),
         "not_found"
     );
     assert_eq!(
-        code_of(service.document(&call(), "acme", "beta", KEY, ReadOptions::default()).await),
+        code_of(service.documents.get(&call(), "acme", "beta", KEY, ReadOptions::default()).await),
         "not_found"
     );
 }
@@ -110,18 +114,18 @@ async fn the_journal_is_read_in_pages_and_lag_is_counted() {
         name: None,
         unwrap_value: None,
     };
-    let sink: SinkId = service.create_sink(&call(), "acme", new).await.unwrap().value.sink.sink_id;
+    let sink: SinkId = service.sinks.create(&call(), "acme", new).await.unwrap().value.sink.sink_id;
     let mut document = AutoCommit::new();
     for value in 1..=3 {
         change(&cluster, &mut document, value);
     }
-    let tail = service.journal(&call(), "acme", 1, 1).await.unwrap().value;
+    let tail = service.journal.read(&call(), "acme", 1, 1).await.unwrap().value;
     assert_eq!((tail.events.len(), tail.head, tail.trimmed), (1, 3, 0));
     let event = &tail.events[0];
     assert_eq!((event.sequence, event.document_sequence, event.kind), (2, 2, EventKind::Change));
     assert_eq!(event.patches, json!([{"value": 2}]));
     assert_eq!((event.document_id.as_str(), event.event_id.len()), (KEY, 64));
-    let progress = service.sink_progress(&call(), "acme", sink.as_str()).await.unwrap().value;
+    let progress = service.sinks.progress(&call(), "acme", sink.as_str()).await.unwrap().value;
     assert_eq!((progress.head, progress.lag), (3, 3));
 }
 
@@ -130,8 +134,8 @@ async fn journal_follower_sees_events_appended_after_it_started() {
     let (service, cluster) = with_formation().await;
     let mut document = AutoCommit::new();
     change(&cluster, &mut document, 1);
-    let mut follower = service.follow_journal(&call(), "acme", None).await.unwrap().value;
-    let mut from_start = service.follow_journal(&call(), "acme", Some(0)).await.unwrap().value;
+    let mut follower = service.journal.follow(&call(), "acme", None).await.unwrap().value;
+    let mut from_start = service.journal.follow(&call(), "acme", Some(0)).await.unwrap().value;
     change(&cluster, &mut document, 2);
     for (follower, sequences) in [(&mut follower, vec![2]), (&mut from_start, vec![1, 2])] {
         let next = tokio::time::timeout(Duration::from_secs(5), follower.next());
@@ -142,7 +146,7 @@ async fn journal_follower_sees_events_appended_after_it_started() {
     }
     let (ended, deleted) =
         tokio::join!(tokio::time::timeout(Duration::from_secs(5), follower.next()), async {
-            service.delete_organization(&call(), "acme", None).await
+            service.organizations.delete(&call(), "acme", None).await
         },);
     deleted.unwrap();
     assert_eq!(ended.unwrap().unwrap(), None);
@@ -152,16 +156,24 @@ async fn journal_follower_sees_events_appended_after_it_started() {
 async fn audit_is_filtered_by_formation_and_rejections_are_written_once() {
     let (service, _) = with_formation().await;
     let of_alpha = service
-        .audit(&call(), Some("acme"), Search { app: Some("alpha".into()), ..Search::default() }, 10)
+        .audit
+        .search(
+            &call(),
+            Some("acme"),
+            Search { app: Some("alpha".into()), ..Search::default() },
+            10,
+        )
         .await
         .unwrap()
         .value;
     assert_eq!(of_alpha.entries.len(), 1);
     assert_eq!(of_alpha.entries[0].target, "formation/acme/alpha");
-    let all = service.audit(&call(), Some("acme"), Search::default(), 1).await.unwrap().value;
+    let all =
+        service.audit.search(&call(), Some("acme"), Search::default(), 1).await.unwrap().value;
     let before = all.left.end;
     let rest = service
-        .audit(&call(), Some("acme"), Search { before: Some(before), ..Search::default() }, 10)
+        .audit
+        .search(&call(), Some("acme"), Search { before: Some(before), ..Search::default() }, 10)
         .await
         .unwrap()
         .value;
@@ -179,10 +191,10 @@ async fn audit_is_filtered_by_formation_and_rejections_are_written_once() {
         count: 3,
     };
     for _ in 0..2 {
-        service.record_refusals("batch", vec![refusal.clone()]).await.unwrap();
+        service.rejections.write("batch", vec![refusal.clone()]).await.unwrap();
     }
     let entries =
-        service.audit(&call(), None, Default::default(), 100).await.unwrap().value.entries;
+        service.audit.search(&call(), None, Default::default(), 100).await.unwrap().value.entries;
     let counted: Vec<_> =
         entries.iter().filter(|entry| entry.target == "GET /orgs").map(|e| e.count).collect();
     assert_eq!(counted, [3]);

@@ -22,7 +22,7 @@ fn new(app: &str) -> NewFormation {
 #[tokio::test]
 async fn formation_is_created_with_an_encrypted_genesis_for_its_mesh() {
     let (service, cluster) = service().await;
-    let created = service.create_formation(&call(), "acme", new("alpha")).await.unwrap().value;
+    let created = service.formations.create(&call(), "acme", new("alpha")).await.unwrap().value;
     assert_eq!(created.status, FormationStatus::Active);
     let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
     let (org, app) = (org_id("acme").unwrap(), app_id("alpha").unwrap());
@@ -32,7 +32,8 @@ async fn formation_is_created_with_an_encrypted_genesis_for_its_mesh() {
     let genesis = Genesis::decode(&opened).unwrap();
     assert_eq!(genesis.mesh_id(), created.mesh_id);
     assert_eq!(genesis.mesh_name(), "alpha");
-    let exported = service.mesh_credentials(&call(), "acme", "alpha").await.unwrap().value;
+    let exported =
+        service.formations.export_credentials(&call(), "acme", "alpha").await.unwrap().value;
     let decoded = STANDARD.decode(exported.credentials.as_bytes()).unwrap();
     let credentials = Credentials::decode(&decoded).unwrap();
     assert_eq!(credentials.mesh_id(), created.mesh_id);
@@ -44,22 +45,22 @@ async fn formation_is_created_with_an_encrypted_genesis_for_its_mesh() {
 async fn a_retried_creation_gets_the_first_formation() {
     let (service, cluster) = service().await;
     cluster.loses_answers.store(true, Ordering::Relaxed);
-    let lost = service.create_formation(&call_with_key("k"), "acme", new("alpha")).await;
+    let lost = service.formations.create(&call_with_key("k"), "acme", new("alpha")).await;
     let lost = lost.unwrap_err();
     assert_eq!((lost.kind, lost.code.as_ref()), (Kind::UnknownOutcome, "unknown_outcome"));
     assert!(lost.detail.contains("Idempotency-Key"));
     cluster.loses_answers.store(false, Ordering::Relaxed);
-    let again = service.create_formation(&call_with_key("k"), "acme", new("alpha")).await.unwrap();
-    let read = service.formation(&call(), "acme", "alpha").await.unwrap();
+    let again = service.formations.create(&call_with_key("k"), "acme", new("alpha")).await.unwrap();
+    let read = service.formations.get(&call(), "acme", "alpha").await.unwrap();
     assert_eq!(again.value, read.value);
-    let other = service.create_formation(&call(), "acme", new("alpha")).await;
+    let other = service.formations.create(&call(), "acme", new("alpha")).await;
     assert_eq!(code_of(other), "already_exists");
 }
 
 #[tokio::test]
 async fn a_formation_is_suspended_changed_resumed_and_deleted() {
     let (service, _) = service().await;
-    let created = service.create_formation(&call(), "acme", new("alpha")).await.unwrap().value;
+    let created = service.formations.create(&call(), "acme", new("alpha")).await.unwrap().value;
     let suspend = FormationChanges {
         status: Some(FormationStatus::Suspended),
         static_peers: Some(Vec::new()),
@@ -67,36 +68,50 @@ async fn a_formation_is_suspended_changed_resumed_and_deleted() {
     };
     let revision = Some(created.revision);
     let suspended = service
-        .update_formation(&call(), "acme", "alpha", revision, suspend.clone())
+        .formations
+        .update(&call(), "acme", "alpha", revision, suspend.clone())
         .await
         .unwrap()
         .value;
     assert_eq!(suspended.status, FormationStatus::Suspended);
     assert!(suspended.static_peers.is_empty());
     assert_eq!(suspended.enrollment_policy, EnrollmentPolicy::Controlled);
-    let late = service.update_formation(&call(), "acme", "alpha", revision, suspend).await;
+    let late = service.formations.update(&call(), "acme", "alpha", revision, suspend).await;
     assert_eq!(code_of(late), "precondition_failed");
     assert!(
-        service.peers(&call(), ("acme", "alpha"), None, 9).await.unwrap().value.items.is_empty()
+        service
+            .presence
+            .list_peers(&call(), ("acme", "alpha"), None, 9)
+            .await
+            .unwrap()
+            .value
+            .items
+            .is_empty()
     );
-    service.delete_formation(&call(), "acme", "alpha", None).await.unwrap();
-    assert_eq!(code_of(service.peers(&call(), ("acme", "alpha"), None, 9).await), "not_found");
-    assert_eq!(code_of(service.mesh_credentials(&call(), "acme", "alpha").await), "not_found");
+    service.formations.delete(&call(), "acme", "alpha", None).await.unwrap();
+    assert_eq!(
+        code_of(service.presence.list_peers(&call(), ("acme", "alpha"), None, 9).await),
+        "not_found"
+    );
+    assert_eq!(
+        code_of(service.formations.export_credentials(&call(), "acme", "alpha").await),
+        "not_found"
+    );
 }
 
 #[tokio::test]
 async fn malformed_formations_are_rejected_with_a_field_pointer() {
     let (service, _) = service().await;
     for id in ["", "a/b", "_org", "peat", "ä"] {
-        let error = service.create_formation(&call(), "acme", new(id)).await.unwrap_err();
+        let error = service.formations.create(&call(), "acme", new(id)).await.unwrap_err();
         assert_eq!((error.kind, error.pointer.as_deref()), (Kind::Invalid, Some("/app_id")));
     }
     for peer in ["", "host", "host:0", "host:70000", ":1", "a b:1", "name@"] {
         let formation = NewFormation { static_peers: vec![peer.to_owned()], ..new("alpha") };
-        let error = service.create_formation(&call(), "acme", formation).await.unwrap_err();
+        let error = service.formations.create(&call(), "acme", formation).await.unwrap_err();
         assert_eq!(error.pointer.as_deref(), Some("/static_peers/0"), "{peer}");
     }
-    let error = service.create_formation(&call(), "none", new("alpha")).await.unwrap_err();
+    let error = service.formations.create(&call(), "none", new("alpha")).await.unwrap_err();
     assert_eq!((error.kind, error.code.as_ref()), (Kind::NotFound, "organization_not_found"));
 }
 
@@ -112,16 +127,17 @@ async fn existing_mesh_is_imported_with_its_genesis() {
     let genesis = foreign_genesis();
     let given = SecretText::new(STANDARD.encode(&*genesis.encode()));
     let imported =
-        service.import_formation(&call(), "acme", new("old"), &given).await.unwrap().value;
+        service.formations.import(&call(), "acme", new("old"), &given).await.unwrap().value;
     assert_eq!(imported.mesh_id, genesis.mesh_id());
-    let exported = service.mesh_credentials(&call(), "acme", "old").await.unwrap().value;
+    let exported =
+        service.formations.export_credentials(&call(), "acme", "old").await.unwrap().value;
     let decoded = STANDARD.decode(exported.credentials.as_bytes()).unwrap();
     let credentials = Credentials::decode(&decoded).unwrap();
     assert_eq!(credentials.formation_secret(), &genesis.formation_secret());
     // The same mesh can't be observed twice.
-    service.delete_formation(&call(), "acme", "old", None).await.unwrap();
-    assert!(service.import_formation(&call(), "acme", new("old"), &given).await.is_ok());
-    let again = service.import_formation(&call(), "acme", new("old"), &given).await;
+    service.formations.delete(&call(), "acme", "old", None).await.unwrap();
+    assert!(service.formations.import(&call(), "acme", new("old"), &given).await.is_ok());
+    let again = service.formations.import(&call(), "acme", new("old"), &given).await;
     assert_eq!(code_of(again), "already_exists");
 }
 
@@ -134,7 +150,7 @@ async fn genesis_encrypted_by_the_earlier_gateway_is_imported() {
     let (service, _) = service().await;
     let blob = hex::decode(STORED_BY_THE_EARLIER_GATEWAY.trim()).unwrap();
     let given = SecretText::new(STANDARD.encode(blob));
-    let imported = service.import_formation(&call(), "acme", new("old"), &given).await;
+    let imported = service.formations.import(&call(), "acme", new("old"), &given).await;
     assert_eq!(imported.unwrap().value.mesh_id, foreign_genesis().mesh_id());
 }
 
@@ -150,7 +166,7 @@ async fn invalid_or_mismatched_genesis_is_rejected_and_not_echoed() {
         ("old", "UEVOVgEAAA==", "truncated"),
     ] {
         let given = SecretText::new(given);
-        let refused = service.import_formation(&call(), "acme", new(app), &given).await;
+        let refused = service.formations.import(&call(), "acme", new(app), &given).await;
         let refused = refused.unwrap_err();
         assert_eq!(refused.code, "invalid_genesis");
         assert_eq!(refused.pointer.as_deref(), Some("/genesis"));
@@ -162,15 +178,16 @@ async fn invalid_or_mismatched_genesis_is_rejected_and_not_echoed() {
 #[tokio::test]
 async fn credentials_are_shown_only_with_their_audit_entry() {
     let (service, cluster) = service().await;
-    service.create_formation(&call(), "acme", new("alpha")).await.unwrap();
-    service.mesh_credentials(&call(), "acme", "alpha").await.unwrap();
-    let page = service.audit(&call(), Some("acme"), Search::default(), 1).await.unwrap().value;
+    service.formations.create(&call(), "acme", new("alpha")).await.unwrap();
+    service.formations.export_credentials(&call(), "acme", "alpha").await.unwrap();
+    let page =
+        service.audit.search(&call(), Some("acme"), Search::default(), 1).await.unwrap().value;
     assert_eq!(page.entries[0].action, AuditAction::ExportCredentials);
     assert_eq!(page.entries[0].target, "formation/acme/alpha");
     // A stale read needs no leader, but auditing the export does.
     cluster.has_no_leader.store(true, Ordering::Relaxed);
     let stale =
         Call { consistency: Consistency { stale: true, ..Consistency::default() }, ..call() };
-    let refused = service.mesh_credentials(&stale, "acme", "alpha").await;
+    let refused = service.formations.export_credentials(&stale, "acme", "alpha").await;
     assert_eq!(refused.err().unwrap().kind, Kind::Unavailable);
 }

@@ -25,43 +25,43 @@ async fn cluster(keys: Vec<KeySource>) -> (Service, Arc<Memory>) {
 #[tokio::test]
 async fn rotation_activates_the_configured_key_and_reports_it() {
     let (service, _) = cluster(vec![kek(2), kek(1)]).await;
-    let before = service.keys(&call()).await.unwrap().value;
+    let before = service.keys.status(&call()).await.unwrap().value;
     assert_ne!(before.sealing, before.configured);
-    let begun = service.rotate_keys(&call(), 50).await.unwrap().value;
+    let begun = service.keys.rotate(&call(), 50).await.unwrap().value;
     assert_eq!((&begun.key, begun.rows_per_second), (&before.configured, 50));
-    let after = service.keys(&call()).await.unwrap().value;
+    let after = service.keys.status(&call()).await.unwrap().value;
     assert_eq!(after.sealing, before.configured);
     assert!(after.rewrap.is_some_and(|rewrap| rewrap.finished_at.is_none()));
     // A second request returns the rotation in progress instead of starting another.
-    assert_eq!(service.rotate_keys(&call(), 70).await.unwrap().value, begun);
+    assert_eq!(service.keys.rotate(&call(), 70).await.unwrap().value, begun);
 }
 
 #[tokio::test]
 async fn active_key_without_versions_is_not_rotated() {
     let (service, _) = cluster(vec![kek(1)]).await;
-    let refused = service.rotate_keys(&call(), 50).await.unwrap_err();
+    let refused = service.keys.rotate(&call(), 50).await.unwrap_err();
     assert_eq!((refused.kind, refused.code.as_ref()), (Kind::Conflict, "key_has_no_versions"));
     assert!(refused.detail.contains("PEAT_KEK_PREVIOUS"), "{}", refused.detail);
-    assert!(service.rewrap_keys(&call(), 50).await.is_ok());
+    assert!(service.keys.rewrap(&call(), 50).await.is_ok());
 }
 
 #[tokio::test]
 async fn key_that_a_member_lacks_is_not_activated() {
     let (service, cluster) = cluster(vec![kek(2), kek(1)]).await;
-    let old = service.keys(&call()).await.unwrap().value.sealing;
+    let old = service.keys.status(&call()).await.unwrap().value.sealing;
     let report = ReportKeys { node: cluster.node_id(), keys: vec![old.clone()] };
     service.propose(&call(), Command::ReportKeys(report)).await.unwrap();
-    let refused = service.rotate_keys(&call(), 50).await.unwrap_err();
+    let refused = service.keys.rotate(&call(), 50).await.unwrap_err();
     assert_eq!(refused.code, "key_missing");
-    assert_eq!(service.keys(&call()).await.unwrap().value.sealing, old);
+    assert_eq!(service.keys.status(&call()).await.unwrap().value.sealing, old);
 }
 
 #[tokio::test]
 async fn keys_in_use_are_counted() {
     let (service, _) = cluster(vec![kek(2), kek(1)]).await;
-    let sealing = service.keys(&call()).await.unwrap().value.sealing;
+    let sealing = service.keys.status(&call()).await.unwrap().value.sealing;
     let quotas = QuotaChanges::default();
-    service.create_organization(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
+    service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
     for app_id in ["a", "b"] {
         let new = super::super::formations::NewFormation {
             app_id: app_id.to_owned(),
@@ -69,8 +69,8 @@ async fn keys_in_use_are_counted() {
             static_peers: Vec::new(),
             enrollment: None,
         };
-        service.create_formation(&call(), "acme", new).await.unwrap();
+        service.formations.create(&call(), "acme", new).await.unwrap();
     }
-    let counted = service.keys_in_use(&call()).await.unwrap().value;
+    let counted = service.keys.usage(&call()).await.unwrap().value;
     assert_eq!(counted.into_iter().collect::<Vec<_>>(), [(sealing, 2)]);
 }

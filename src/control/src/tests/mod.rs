@@ -10,7 +10,7 @@ mod sinks;
 use std::sync::Arc;
 
 use peat_gateway_cluster::Consistency;
-use peat_gateway_keys::Kek;
+use peat_gateway_keys::{Kek, Keyring};
 use peat_gateway_state::command::{Idempotency, QuotaChanges};
 use peat_gateway_state::ids::Hash32;
 
@@ -26,7 +26,7 @@ async fn service() -> (Service, Arc<Memory>) {
     let keyring = Keyring::local(Kek::from_bytes(&[9; 32]));
     let service = Service::over(cluster.clone(), keyring, Settings::default());
     let quotas = QuotaChanges::default();
-    service.create_organization(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
+    service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
     (service, cluster)
 }
 
@@ -54,24 +54,24 @@ fn code_of<T>(result: Result<T, Error>) -> String {
 #[tokio::test]
 async fn organization_is_created_read_updated_and_deleted() {
     let (service, _) = service().await;
-    let created = service.organization(&call(), "acme").await.unwrap();
+    let created = service.organizations.get(&call(), "acme").await.unwrap();
     assert_eq!(created.value.display_name, "Acme");
     assert_eq!(created.value.quotas.max_formations, 10);
     let quotas = QuotaChanges { max_formations: Some(1), ..QuotaChanges::default() };
     let revision = Some(created.value.revision);
     let changed =
-        service.update_organization(&call(), "acme", revision, None, quotas).await.unwrap();
+        service.organizations.update(&call(), "acme", revision, None, quotas).await.unwrap();
     assert_eq!(changed.value.quotas.max_formations, 1);
     assert_eq!(changed.value.quotas.max_cdc_sinks, 5);
     assert!(changed.index > created.value.revision);
-    let stale = service.delete_organization(&call(), "acme", revision).await;
+    let stale = service.organizations.delete(&call(), "acme", revision).await;
     assert_eq!(code_of(stale), "precondition_failed");
-    service.delete_organization(&call(), "acme", None).await.unwrap();
-    assert_eq!(code_of(service.organization(&call(), "acme").await), "not_found");
+    service.organizations.delete(&call(), "acme", None).await.unwrap();
+    assert_eq!(code_of(service.organizations.get(&call(), "acme").await), "not_found");
     // The audit chain outlives the organization. An organization that never existed has no chain.
-    let report = service.verify_audit(&call(), Some("acme")).await.unwrap().value;
+    let report = service.audit.verify(&call(), Some("acme")).await.unwrap().value;
     assert!(matches!(report, query::AuditVerdict::Intact(head) if head.number >= 4), "{report:?}");
-    assert_eq!(code_of(service.verify_audit(&call(), Some("other")).await), "not_found");
+    assert_eq!(code_of(service.audit.verify(&call(), Some("other")).await), "not_found");
 }
 
 #[tokio::test]
@@ -79,12 +79,12 @@ async fn listings_are_paginated() {
     let (service, _) = service().await;
     for id in ["b", "c", "d"] {
         let quotas = QuotaChanges::default();
-        service.create_organization(&call(), id, id.to_owned(), quotas).await.unwrap();
+        service.organizations.create(&call(), id, id.to_owned(), quotas).await.unwrap();
     }
-    let first = service.organizations(&call(), None, 2).await.unwrap().value;
+    let first = service.organizations.list(&call(), None, 2).await.unwrap().value;
     let ids: Vec<_> = first.items.iter().map(|found| found.org_id.as_str()).collect();
     assert_eq!((ids, first.more), (vec!["acme", "b"], true));
-    let rest = service.organizations(&call(), Some("b"), 2).await.unwrap().value;
+    let rest = service.organizations.list(&call(), Some("b"), 2).await.unwrap().value;
     let ids: Vec<_> = rest.items.iter().map(|found| found.org_id.as_str()).collect();
     assert_eq!((ids, rest.more), (vec!["c", "d"], false));
 }
@@ -94,54 +94,51 @@ async fn every_operation_denies_anonymous_callers() {
     let (service, _) = service().await;
     let nobody = Call { caller: Caller::Anonymous, ..call() };
     let codes = [
-        code_of(service.organizations(&nobody, None, 1).await),
-        code_of(service.organization(&nobody, "acme").await),
-        code_of(service.delete_organization(&nobody, "acme", None).await),
-        code_of(service.formations(&nobody, "acme", None, 1).await),
-        code_of(service.mesh_credentials(&nobody, "acme", "alpha").await),
-        code_of(service.delete_formation(&nobody, "acme", "alpha", None).await),
-        code_of(service.peers(&nobody, ("acme", "alpha"), None, 9).await),
+        code_of(service.organizations.list(&nobody, None, 1).await),
+        code_of(service.organizations.get(&nobody, "acme").await),
+        code_of(service.organizations.delete(&nobody, "acme", None).await),
+        code_of(service.formations.list(&nobody, "acme", None, 1).await),
+        code_of(service.formations.export_credentials(&nobody, "acme", "alpha").await),
+        code_of(service.formations.delete(&nobody, "acme", "alpha", None).await),
+        code_of(service.presence.list_peers(&nobody, ("acme", "alpha"), None, 9).await),
         code_of(
             service
-                .documents(
-                    &nobody,
-                    ("acme", "alpha"),
-                    Selection::default(),
-                    Position::ByKey(None),
-                    1,
-                )
+                .documents
+                .list(&nobody, ("acme", "alpha"), Selection::default(), Position::ByKey(None), 1)
                 .await,
         ),
-        code_of(service.document(&nobody, "acme", "alpha", "a:b", ReadOptions::default()).await),
-        code_of(service.sinks(&nobody, "acme", None, 1).await),
-        code_of(service.sink_progress(&nobody, "acme", "x").await),
-        code_of(service.journal(&nobody, "acme", 0, 1).await),
-        code_of(service.follow_journal(&nobody, "acme", None).await),
-        code_of(service.audit(&nobody, Some("acme"), Search::default(), 1).await),
-        code_of(service.refused_devices(&nobody, "acme", Search::default(), 1).await),
-        code_of(service.audit(&nobody, None, Default::default(), 1).await),
-        code_of(service.verify_audit(&nobody, Some("acme")).await),
-        code_of(service.settings(&nobody).await),
-        code_of(service.cluster_status(&nobody).await),
+        code_of(
+            service.documents.get(&nobody, "acme", "alpha", "a:b", ReadOptions::default()).await,
+        ),
+        code_of(service.sinks.list(&nobody, "acme", None, 1).await),
+        code_of(service.sinks.progress(&nobody, "acme", "x").await),
+        code_of(service.journal.read(&nobody, "acme", 0, 1).await),
+        code_of(service.journal.follow(&nobody, "acme", None).await),
+        code_of(service.audit.search(&nobody, Some("acme"), Search::default(), 1).await),
+        code_of(service.audit.search_rejected_devices(&nobody, "acme", Search::default(), 1).await),
+        code_of(service.audit.search(&nobody, None, Default::default(), 1).await),
+        code_of(service.audit.verify(&nobody, Some("acme")).await),
+        code_of(service.settings.get(&nobody).await),
+        code_of(service.status.cluster(&nobody).await),
     ];
     assert!(codes.iter().all(|code| code == "unauthenticated"), "{codes:?}");
-    assert!(service.organization(&call(), "acme").await.is_ok());
+    assert!(service.organizations.get(&call(), "acme").await.is_ok());
 }
 
 #[tokio::test]
 async fn read_meets_the_requested_consistency_or_fails() {
     let (service, cluster) = service().await;
-    let index = service.applied_index();
+    let index = service.status.applied_index();
     let demanding = |min_index| Call {
         consistency: Consistency { min_index, ..Consistency::default() },
         ..call()
     };
-    assert_eq!(service.organization(&demanding(index), "acme").await.unwrap().index, index);
-    let behind = service.organization(&demanding(index + 1), "acme").await.unwrap_err();
+    assert_eq!(service.organizations.get(&demanding(index), "acme").await.unwrap().index, index);
+    let behind = service.organizations.get(&demanding(index + 1), "acme").await.unwrap_err();
     assert_eq!((behind.kind, behind.code.as_ref()), (Kind::Unavailable, "behind"));
     cluster.has_no_leader.store(true, std::sync::atomic::Ordering::Relaxed);
-    assert_eq!(code_of(service.organization(&call(), "acme").await), "unavailable");
+    assert_eq!(code_of(service.organizations.get(&call(), "acme").await), "unavailable");
     let stale = Consistency { stale: true, ..Consistency::default() };
     let stale = Call { consistency: stale, ..call() };
-    assert!(service.organization(&stale, "acme").await.is_ok());
+    assert!(service.organizations.get(&stale, "acme").await.is_ok());
 }

@@ -43,7 +43,7 @@ async fn stored(service: &Service, sink: &str) -> (SinkCredentials, u64) {
 #[tokio::test]
 async fn a_webhook_gets_a_signing_secret_that_is_shown_once() {
     let (service, _) = service().await;
-    let made = service.create_sink(&call(), "acme", webhook(URL, None)).await.unwrap().value;
+    let made = service.sinks.create(&call(), "acme", webhook(URL, None)).await.unwrap().value;
     let secret = made.signing_secret.unwrap();
     assert!(secret.expose().starts_with("whsec_"));
     let (credentials, version) = stored(&service, made.sink.sink_id.as_str()).await;
@@ -51,7 +51,7 @@ async fn a_webhook_gets_a_signing_secret_that_is_shown_once() {
     assert!(standardwebhooks::Webhook::new(secret.expose()).is_ok());
 
     let given = SinkCredentials { signing_secrets: vec![secret], ..SinkCredentials::default() };
-    let made = service.create_sink(&call(), "acme", webhook(URL, Some(given))).await.unwrap();
+    let made = service.sinks.create(&call(), "acme", webhook(URL, Some(given))).await.unwrap();
     assert!(made.value.signing_secret.is_none());
 }
 
@@ -61,26 +61,26 @@ async fn a_retried_creation_shows_the_first_secret_again() {
     let key = call_with_key("k");
     cluster.loses_answers.store(true, Ordering::Relaxed);
     assert_eq!(
-        code_of(service.create_sink(&key, "acme", webhook(URL, None)).await),
+        code_of(service.sinks.create(&key, "acme", webhook(URL, None)).await),
         "unknown_outcome"
     );
     cluster.loses_answers.store(false, Ordering::Relaxed);
-    let again = service.create_sink(&key, "acme", webhook(URL, None)).await.unwrap().value;
+    let again = service.sinks.create(&key, "acme", webhook(URL, None)).await.unwrap().value;
     let (credentials, _) = stored(&service, again.sink.sink_id.as_str()).await;
     assert_eq!(again.signing_secret.as_ref(), credentials.signing_secrets.first());
     assert!(again.signing_secret.is_some());
-    let all = service.sinks(&call(), "acme", None, 10).await.unwrap().value;
+    let all = service.sinks.list(&call(), "acme", None, 10).await.unwrap().value;
     assert_eq!(all.items.len(), 1);
 }
 
 #[tokio::test]
 async fn new_credentials_replace_the_old_but_keep_the_signing_secret() {
     let (service, _) = service().await;
-    let made = service.create_sink(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
+    let made = service.sinks.create(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
     let made = made.unwrap().value;
     let id = made.sink.sink_id.as_str();
     let changes = SinkChanges { credentials: Some(bearer("two")), ..SinkChanges::default() };
-    let changed = service.update_sink(&call(), "acme", id, None, changes).await.unwrap().value;
+    let changed = service.sinks.update(&call(), "acme", id, None, changes).await.unwrap().value;
     assert!(changed.signing_secret.is_none());
     let (credentials, version) = stored(&service, id).await;
     assert_eq!(version, 2);
@@ -91,45 +91,45 @@ async fn new_credentials_replace_the_old_but_keep_the_signing_secret() {
 #[tokio::test]
 async fn a_sink_that_moves_to_another_server_needs_its_credentials_again() {
     let (service, _) = service().await;
-    let made = service.create_sink(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
+    let made = service.sinks.create(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
     let id = made.unwrap().value.sink.sink_id.as_str().to_owned();
     let to = |url: &str| SinkChanges {
         sink_type: Some(SinkKind::Webhook { url: url.to_owned() }),
         ..SinkChanges::default()
     };
-    let same = service.update_sink(&call(), "acme", &id, None, to("https://example.com/b")).await;
+    let same = service.sinks.update(&call(), "acme", &id, None, to("https://example.com/b")).await;
     assert!(same.is_ok());
-    let moved = service.update_sink(&call(), "acme", &id, None, to("https://evil.test/")).await;
+    let moved = service.sinks.update(&call(), "acme", &id, None, to("https://evil.test/")).await;
     assert_eq!(code_of(moved), "credentials_required");
     let given =
         SinkChanges { credentials: Some(bearer("two")), ..to("https://other.example/hook") };
-    assert!(service.update_sink(&call(), "acme", &id, None, given).await.is_ok());
+    assert!(service.sinks.update(&call(), "acme", &id, None, given).await.is_ok());
     let nats = SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() };
     let other = SinkChanges { sink_type: Some(nats), ..SinkChanges::default() };
-    let other = service.update_sink(&call(), "acme", &id, None, other).await.unwrap_err();
+    let other = service.sinks.update(&call(), "acme", &id, None, other).await.unwrap_err();
     assert!(["sink_type_immutable", "credentials_required"].contains(&other.code.as_ref()));
 }
 
 #[tokio::test]
 async fn a_sink_is_paused_resumed_watched_and_deleted() {
     let (service, _) = service().await;
-    let made = service.create_sink(&call(), "acme", webhook(URL, None)).await.unwrap().value;
+    let made = service.sinks.create(&call(), "acme", webhook(URL, None)).await.unwrap().value;
     let id = made.sink.sink_id.as_str();
     let pause = SinkChanges { enabled: Some(false), ..SinkChanges::default() };
-    let paused = service.update_sink(&call(), "acme", id, Some(made.sink.revision), pause).await;
+    let paused = service.sinks.update(&call(), "acme", id, Some(made.sink.revision), pause).await;
     assert!(!paused.unwrap().value.sink.enabled);
     let resume = SinkChanges { enabled: Some(true), ..SinkChanges::default() };
     let late =
-        service.update_sink(&call(), "acme", id, Some(made.sink.revision), resume.clone()).await;
+        service.sinks.update(&call(), "acme", id, Some(made.sink.revision), resume.clone()).await;
     assert_eq!(code_of(late), "precondition_failed");
     assert!(
-        service.update_sink(&call(), "acme", id, None, resume).await.unwrap().value.sink.enabled
+        service.sinks.update(&call(), "acme", id, None, resume).await.unwrap().value.sink.enabled
     );
-    let progress = service.sink_progress(&call(), "acme", id).await.unwrap().value;
+    let progress = service.sinks.progress(&call(), "acme", id).await.unwrap().value;
     assert_eq!((progress.head, progress.lag), (0, 0));
-    service.delete_sink(&call(), "acme", id, None).await.unwrap();
-    assert_eq!(code_of(service.sink(&call(), "acme", id).await), "not_found");
-    assert_eq!(code_of(service.sink(&call(), "acme", "../x").await), "not_found");
+    service.sinks.delete(&call(), "acme", id, None).await.unwrap();
+    assert_eq!(code_of(service.sinks.get(&call(), "acme", id).await), "not_found");
+    assert_eq!(code_of(service.sinks.get(&call(), "acme", "../x").await), "not_found");
 }
 
 #[tokio::test]
@@ -163,7 +163,7 @@ async fn invalid_credentials_are_rejected_with_a_field_pointer() {
     ];
     for (kind, json, pointer) in cases {
         let new = NewSink { sink_type: kind.clone(), ..webhook(URL, Some(given(json))) };
-        let error = service.create_sink(&call(), "acme", new).await.unwrap_err();
+        let error = service.sinks.create(&call(), "acme", new).await.unwrap_err();
         assert_eq!(error.pointer.as_deref(), Some(pointer), "{json}");
         assert_eq!(error.code, "invalid_credentials");
     }
@@ -176,7 +176,7 @@ async fn invalid_credentials_are_rejected_with_a_field_pointer() {
     ] {
         let credentials = given(json);
         let new = NewSink { sink_type: kind.clone(), ..webhook(URL, Some(credentials.clone())) };
-        service.create_sink(&call(), "acme", new).await.unwrap();
+        service.sinks.create(&call(), "acme", new).await.unwrap();
         assert_eq!(SinkCredentials::decode(&credentials.encode()).unwrap(), credentials);
         assert!(!format!("{credentials:?}").contains("\"u\""));
     }
@@ -209,11 +209,11 @@ async fn credentials_cannot_be_removed() {
         order: None,
         attempts_max: None,
     };
-    let made = service.create_sink(&call(), "acme", new).await.unwrap().value;
+    let made = service.sinks.create(&call(), "acme", new).await.unwrap().value;
     let none =
         SinkChanges { credentials: Some(SinkCredentials::default()), ..SinkChanges::default() };
     let id = made.sink.sink_id.as_str();
-    let refused = service.update_sink(&call(), "acme", id, None, none).await;
+    let refused = service.sinks.update(&call(), "acme", id, None, none).await;
     assert_eq!(code_of(refused), "invalid_credentials");
 }
 
@@ -222,7 +222,7 @@ async fn editor_and_shell_artifacts_in_credentials_are_normalized_before_encrypt
     let (service, _) = service().await;
     let given = |token: &str| webhook(URL, Some(bearer(token)));
     let made =
-        service.create_sink(&call(), "acme", given("\u{feff}Bearer t \r\n")).await.unwrap().value;
+        service.sinks.create(&call(), "acme", given("\u{feff}Bearer t \r\n")).await.unwrap().value;
     let (credentials, _) = stored(&service, made.sink.sink_id.as_str()).await;
     assert_eq!(credentials.bearer_token.unwrap().expose(), "t");
 
@@ -233,7 +233,7 @@ async fn editor_and_shell_artifacts_in_credentials_are_normalized_before_encrypt
         credentials: Some(SinkCredentials { creds, ..SinkCredentials::default() }),
         ..webhook(URL, None)
     };
-    let made = service.create_sink(&call(), "acme", new).await.unwrap().value;
+    let made = service.sinks.create(&call(), "acme", new).await.unwrap().value;
     let (credentials, _) = stored(&service, made.sink.sink_id.as_str()).await;
     assert_eq!(credentials.creds.unwrap().expose(), file);
 }
@@ -247,7 +247,7 @@ async fn filter_that_can_never_match_is_rejected_with_the_reason() {
         ..SinkFilter::default()
     };
     let new = |filter| NewSink { filter, ..webhook(URL, None) };
-    let create = async |filter| service.create_sink(&call(), "acme", new(filter)).await;
+    let create = async |filter| service.sinks.create(&call(), "acme", new(filter)).await;
     let refused = create(filter("alpha", "units")).await.unwrap_err();
     assert_eq!(refused.pointer.as_deref(), Some("/filter/app_ids/0"));
     assert!(refused.detail.contains("no formation 'alpha'"), "{}", refused.detail);
@@ -258,18 +258,18 @@ async fn filter_that_can_never_match_is_rejected_with_the_reason() {
         static_peers: Vec::new(),
         enrollment: None,
     };
-    service.create_formation(&call(), "acme", alpha).await.unwrap();
+    service.formations.create(&call(), "acme", alpha).await.unwrap();
     let refused = create(filter("alpha", "units:1")).await.unwrap_err();
     assert_eq!(refused.pointer.as_deref(), Some("/filter/collections/0"));
     let made = create(filter("alpha", "units")).await.unwrap().value;
 
     // A sink can still be updated after a formation in its filter is deleted.
-    service.delete_formation(&call(), "acme", "alpha", None).await.unwrap();
+    service.formations.delete(&call(), "acme", "alpha", None).await.unwrap();
     let id = made.sink.sink_id.as_str();
     let changes = |filter| SinkChanges { filter: Some(filter), ..SinkChanges::default() };
     let kept = changes(filter("alpha", "tracks"));
-    assert!(service.update_sink(&call(), "acme", id, None, kept).await.is_ok());
+    assert!(service.sinks.update(&call(), "acme", id, None, kept).await.is_ok());
     let other = changes(filter("beta", "tracks"));
-    let refused = service.update_sink(&call(), "acme", id, None, other).await;
+    let refused = service.sinks.update(&call(), "acme", id, None, other).await;
     assert_eq!(code_of(refused), "invalid_filter");
 }

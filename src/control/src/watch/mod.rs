@@ -19,11 +19,13 @@ use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 
-use super::flow::{Flow, Flows};
+use super::access::Authenticator;
+use super::flow::{EventFlow, Flow, Flows};
 use super::reach::Reach;
-use super::restored::Restored;
-use super::status::ClusterStatus;
-use super::{Call, Error, Kind, Operation, Reply, Service};
+use super::restored::{Restore, Restored};
+use super::status::{ClusterStatus, Status};
+use super::store::Store;
+use super::{Call, Error, Kind, Operation, Reply};
 use feed::Feed;
 pub use peat_gateway_api_types::ChangedPath;
 pub use watcher::Watcher;
@@ -89,13 +91,34 @@ impl<T> CachedReading<T> {
     }
 }
 
-impl Service {
+/// Starts watches, which stream changes to clients.
+#[derive(Clone)]
+pub struct Watches {
+    store: Store,
+    authenticator: Authenticator,
+    flow: EventFlow,
+    status: Status,
+    restore: Restore,
+    hub: Arc<Hub>,
+}
+
+impl Watches {
+    pub(crate) fn new(
+        store: Store,
+        authenticator: Authenticator,
+        flow: EventFlow,
+        status: Status,
+        restore: Restore,
+    ) -> Self {
+        Self { store, authenticator, flow, status, restore, hub: Arc::default() }
+    }
+
     /// Starts a watch after the log index `after`, or at the current index. Doesn't require a quorum.
     ///
     /// # Errors
     /// The scope specifies an organization that the caller may not read, or this node doesn't reach the required
     /// index.
-    pub async fn watch(
+    pub async fn start(
         &self,
         call: Call,
         reach: Reach,
@@ -105,14 +128,14 @@ impl Service {
         if reach.org.is_some() {
             reach.authorize(&call.caller, Operation::ReadOrganization)?;
         }
-        drop(self.read_since(call.consistency.min_index).await?);
-        let service = self.clone();
-        let (feed, index) = tokio::task::spawn_blocking(move || service.join_feed())
+        drop(self.store.read_since(call.consistency.min_index).await?);
+        let watches = self.clone();
+        let (feed, index) = tokio::task::spawn_blocking(move || watches.join_feed())
             .await
             .map_err(Error::internal)??;
         let position = after.map_or(index, |after| after.min(index));
         let value = Watcher {
-            service: self.clone(),
+            watches: self.clone(),
             call: Mutex::new(call),
             reach,
             topics,
@@ -122,16 +145,11 @@ impl Service {
         Ok(Reply { value, index })
     }
 
-    /// Returns the cluster ID, once this node belongs to a cluster.
-    pub fn own_cluster_id(&self) -> Option<[u8; 16]> {
-        self.cluster.cluster_id()
-    }
-
     /// Returns the node's feed and its current index. The first watcher starts the feed. Blocking.
     fn join_feed(&self) -> Result<(Arc<Mutex<Feed>>, u64), Error> {
-        let mut shared = self.watchers.feed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.hub.feed.lock().unwrap_or_else(PoisonError::into_inner);
         let start =
-            || self.cluster.tap(paths::key_depth).map(|tap| Arc::new(Mutex::new(Feed::new(tap))));
+            || self.store.tap(paths::key_depth).map(|tap| Arc::new(Mutex::new(Feed::new(tap))));
         let feed = shared.upgrade().or_else(start);
         let feed = feed.ok_or_else(|| {
             Error::new(

@@ -10,11 +10,11 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::feed::{Feed, Round};
-use super::{CHANGES_INTERVAL, ChangedPath, News, Topic};
+use super::{CHANGES_INTERVAL, ChangedPath, News, Topic, Watches};
 use crate::access::{Operation, Resource};
 use crate::flow::Flow;
 use crate::reach::Reach;
-use crate::{Call, Error, Kind, Service};
+use crate::{Call, Error, Kind};
 
 /// Interval between flow messages.
 const FLOW_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ type Outlet = mpsc::Sender<(u64, News)>;
 
 /// One client's subscription to changes.
 pub struct Watcher {
-    pub(super) service: Service,
+    pub(super) watches: Watches,
     pub(super) call: Mutex<Call>,
     pub(super) reach: Reach,
     pub(super) topics: Vec<Topic>,
@@ -73,7 +73,7 @@ impl Watcher {
         loop {
             sleep(RIGHTS_INTERVAL).await;
             let before = self.call().caller;
-            let now = self.service.refreshed(&before).await?;
+            let now = self.watches.authenticator.refresh(&before).await?;
             let differs = now.grants().ne(before.grants());
             self.call.lock().unwrap_or_else(PoisonError::into_inner).caller = now;
             if differs {
@@ -87,7 +87,7 @@ impl Watcher {
     async fn tell_changes(&self, outlet: &Outlet) -> Result<(), Error> {
         loop {
             let (feed, after) = (self.feed.clone(), self.position());
-            if self.service.applied_index() > after {
+            if self.watches.store.applied_index() > after {
                 let read = move || feed.lock().unwrap_or_else(PoisonError::into_inner).since(after);
                 let (index, rounds) =
                     tokio::task::spawn_blocking(read).await.map_err(Error::internal)??;
@@ -124,7 +124,7 @@ impl Watcher {
 
     async fn tell_flow(&self, outlet: &Outlet) -> Result<(), Error> {
         loop {
-            let flows = self.service.watchers.flows.or_read(self.service.flows(0)).await?;
+            let flows = self.watches.hub.flows.or_read(self.watches.flow.current(0)).await?;
             let caller = self.call().caller;
             let shown = flows
                 .iter()
@@ -148,10 +148,10 @@ impl Watcher {
             let call = self.call();
             if call.caller.may(Operation::ReadCluster, Resource::Platform) {
                 let read = async {
-                    let status = self.service.cluster_status(&call).await?.value;
-                    Ok(Arc::new((status, self.service.restored(&call).await?)))
+                    let status = self.watches.status.cluster(&call).await?.value;
+                    Ok(Arc::new((status, self.watches.restore.get(&call).await?)))
                 };
-                let cluster = self.service.watchers.cluster.or_read(read).await?;
+                let cluster = self.watches.hub.cluster.or_read(read).await?;
                 let outline: Vec<_> = cluster.0.nodes.iter().map(outline).collect();
                 if outline != told || due <= Instant::now() {
                     (told, due) = (outline, Instant::now() + QUIET_CLUSTER_INTERVAL);

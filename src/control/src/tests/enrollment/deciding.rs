@@ -19,25 +19,33 @@ fn approval(node_id: &str) -> Approval {
 #[tokio::test]
 async fn strict_formation_requires_an_operator_decision_and_the_device_polls_for_it() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
-    let first = waits(service.enroll(applicant(1, "a", None)).await.unwrap().value);
+    let first = waits(service.enrollment.enroll(applicant(1, "a", None)).await.unwrap().value);
     assert_eq!((first.denied.as_ref(), first.tier), (None, Tier::Edge));
-    assert_eq!(waits(service.enroll(applicant(1, "a", None)).await.unwrap().value), first);
-    waits(service.enroll(applicant(2, "b", None)).await.unwrap().value);
-    let page = service.enrollment_requests(&call(), "acme", "alpha", None, 10).await.unwrap();
+    assert_eq!(
+        waits(service.enrollment.enroll(applicant(1, "a", None)).await.unwrap().value),
+        first
+    );
+    waits(service.enrollment.enroll(applicant(2, "b", None)).await.unwrap().value);
+    let page = service.enrollment_requests.list(&call(), "acme", "alpha", None, 10).await.unwrap();
     assert_eq!(page.value.items.len(), 2);
 
     let (one, two) = (public(1).to_string(), public(2).to_string());
     let relay = Approval { permissions: permission::RELAY, ..approval("a") };
-    let approved = service.approve_enrollment(&call(), "acme", "alpha", &one, relay.clone()).await;
+    let approved =
+        service.enrollment_requests.approve(&call(), "acme", "alpha", &one, relay.clone()).await;
     let approved = approved.unwrap().value;
     assert_eq!(approved.grounds, Grounds::Request);
-    let got = enrolled(service.enroll(applicant(1, "a", None)).await.unwrap().value);
+    let got = enrolled(service.enrollment.enroll(applicant(1, "a", None)).await.unwrap().value);
     assert_eq!(got.certificate, approved);
     accepted_by_the_mesh(&got);
-    service.deny_enrollment(&call(), "acme", "alpha", &two, "no".to_owned()).await.unwrap();
-    let denied = waits(service.enroll(applicant(2, "b", None)).await.unwrap().value);
+    service
+        .enrollment_requests
+        .deny(&call(), "acme", "alpha", &two, "no".to_owned())
+        .await
+        .unwrap();
+    let denied = waits(service.enrollment.enroll(applicant(2, "b", None)).await.unwrap().value);
     assert_eq!(denied.denied.as_deref(), Some("no"));
-    let gone = service.approve_enrollment(&call(), "acme", "alpha", &one, relay).await;
+    let gone = service.enrollment_requests.approve(&call(), "acme", "alpha", &one, relay).await;
     assert_eq!(code_of(gone), "request_not_found");
 }
 
@@ -45,9 +53,10 @@ async fn strict_formation_requires_an_operator_decision_and_the_device_polls_for
 async fn approval_certifies_the_reviewed_node_id_and_ignores_the_requested_tier() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
     let wishes = Applicant { tier: Some(Tier::Enterprise), ..applicant(1, "hq", None) };
-    waits(service.enroll(wishes).await.unwrap().value);
+    waits(service.enrollment.enroll(wishes).await.unwrap().value);
     let (call, key) = (call(), public(1).to_string());
-    let approve = |node| service.approve_enrollment(&call, "acme", "alpha", &key, approval(node));
+    let approve =
+        |node| service.enrollment_requests.approve(&call, "acme", "alpha", &key, approval(node));
     assert_eq!(code_of(approve("drone-2").await), "precondition_failed");
     let approved = approve("hq").await.unwrap().value;
     assert_eq!((approved.node_id.as_str(), approved.tier), ("hq", Tier::Tactical));
@@ -56,13 +65,13 @@ async fn approval_certifies_the_reviewed_node_id_and_ignores_the_requested_tier(
 #[tokio::test]
 async fn repeated_requests_from_a_pending_device_cause_no_further_writes() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
-    waits(service.enroll(applicant(1, "drone-2", None)).await.unwrap().value);
-    let written = service.applied_index();
+    waits(service.enrollment.enroll(applicant(1, "drone-2", None)).await.unwrap().value);
+    let written = service.status.applied_index();
     for _ in 0..3 {
-        waits(service.enroll(applicant(1, "drone-2", None)).await.unwrap().value);
-        assert_eq!(code_of(service.enroll(applicant(1, "hq", None)).await), "key_taken");
+        waits(service.enrollment.enroll(applicant(1, "drone-2", None)).await.unwrap().value);
+        assert_eq!(code_of(service.enrollment.enroll(applicant(1, "hq", None)).await), "key_taken");
     }
-    assert_eq!(service.applied_index(), written);
+    assert_eq!(service.status.applied_index(), written);
 }
 
 #[tokio::test]
@@ -70,16 +79,18 @@ async fn pending_requests_are_limited_per_source_and_excess_ones_write_nothing()
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
     let ask = |number: u8, source: &str| {
         let source = source.to_owned();
-        service.enroll(Applicant { source, ..applicant(number, &format!("n{number}"), None) })
+        service
+            .enrollment
+            .enroll(Applicant { source, ..applicant(number, &format!("n{number}"), None) })
     };
     let places = u8::try_from(REQUESTS_PER_SOURCE_MAX).unwrap();
     for number in 1..=places {
         waits(ask(number, "192.0.2.1").await.unwrap().value);
     }
-    let written = service.applied_index();
+    let written = service.status.applied_index();
     for number in 101..=110 {
         assert_eq!(code_of(ask(number, "192.0.2.1").await), "too_many_requests");
     }
-    assert_eq!(service.applied_index(), written);
+    assert_eq!(service.status.applied_index(), written);
     waits(ask(120, "192.0.2.2").await.unwrap().value);
 }

@@ -21,7 +21,7 @@ async fn renew(
         source: "192.0.2.9".to_owned(),
         request_id: "test".to_owned(),
     };
-    service.renew_certificate(renewal).await.map(|reply| reply.value)
+    service.enrollment.renew(renewal).await.map(|reply| reply.value)
 }
 
 async fn issued(service: &Service, validity_ms: Option<u64>) -> Certificate {
@@ -32,7 +32,7 @@ async fn issued(service: &Service, validity_ms: Option<u64>) -> Certificate {
         permissions: permission::RELAY,
         validity_ms,
     };
-    service.issue_certificate(&call(), "acme", "alpha", new).await.unwrap().value
+    service.certificates.issue(&call(), "acme", "alpha", new).await.unwrap().value
 }
 
 async fn set_formations_validity(service: &Service, validity_ms: u64) {
@@ -42,13 +42,13 @@ async fn set_formations_validity(service: &Service, validity_ms: u64) {
         mesh_access: None,
     });
     let changes = FormationChanges { enrollment, ..FormationChanges::default() };
-    service.update_formation(&call(), "acme", "alpha", None, changes).await.unwrap();
+    service.formations.update(&call(), "acme", "alpha", None, changes).await.unwrap();
 }
 
 /// Enrolls a device whose certificate is due immediately, and whose next one will be valid for a day.
 async fn due_once(service: &Service, token: Option<&str>) -> Certificate {
     set_formations_validity(service, DUE_AT_ONCE_MS).await;
-    let first = enrolled(service.enroll(applicant(1, "a", token)).await.unwrap().value);
+    let first = enrolled(service.enrollment.enroll(applicant(1, "a", token)).await.unwrap().value);
     set_formations_validity(service, 24 * 3600 * 1000).await;
     first.certificate
 }
@@ -75,9 +75,10 @@ async fn a_renewal_keeps_a_tokens_short_validity_even_after_the_token_is_deleted
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let brief = NewToken { certificate_validity_ms: Some(DUE_AT_ONCE_MS), ..new_token(None) };
     let (token_id, secret) = token_of(&service, brief).await;
-    let first = enrolled(service.enroll(applicant(1, "a", Some(&secret))).await.unwrap().value);
+    let first =
+        enrolled(service.enrollment.enroll(applicant(1, "a", Some(&secret))).await.unwrap().value);
     assert_eq!(successor(&service, &first.certificate).await, (2, DUE_AT_ONCE_MS));
-    service.delete_token(&call(), "acme", &token_id).await.unwrap();
+    service.enrollment_tokens.delete(&call(), "acme", &token_id).await.unwrap();
     assert_eq!(successor(&service, &first.certificate).await, (3, DUE_AT_ONCE_MS));
 }
 
@@ -87,16 +88,16 @@ async fn certificate_is_renewed_once_when_due_and_retries_return_the_same_one() 
     let first = due_once(&service, None).await;
     let second = renew(&service, &first, 1).await.unwrap();
     assert_eq!((second.generation, second.subject, second.tier), (2, first.subject, first.tier));
-    let written = service.applied_index();
+    let written = service.status.applied_index();
     for presented in [&first, &second, &second] {
         assert_eq!(renew(&service, presented, 1).await.unwrap(), second);
     }
-    assert_eq!(service.applied_index(), written);
+    assert_eq!(service.status.applied_index(), written);
     assert_eq!(code_of(renew(&service, &second, 2).await), "proof_refused");
     let revoking = Revoking { reason: "it was stolen".to_owned(), ..Revoking::default() };
-    service.revoke_certificate(&call(), "acme", "alpha", "a", revoking).await.unwrap();
+    service.certificates.revoke(&call(), "acme", "alpha", "a", revoking).await.unwrap();
     assert_eq!(code_of(renew(&service, &second, 1).await), "certificate_revoked");
-    assert_eq!(code_of(service.enroll(applicant(1, "a", None)).await), "key_revoked");
+    assert_eq!(code_of(service.enrollment.enroll(applicant(1, "a", None)).await), "key_revoked");
 }
 
 #[tokio::test]
@@ -104,7 +105,7 @@ async fn device_renews_by_enrolling_again_with_an_exhausted_token() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let (token_id, secret) = token(&service, Some(1)).await;
     let ask = || async {
-        let reply = service.enroll(applicant(1, "a", Some(&secret))).await;
+        let reply = service.enrollment.enroll(applicant(1, "a", Some(&secret))).await;
         enrolled(reply.unwrap().value)
     };
     let first = due_once(&service, Some(&secret)).await;
@@ -115,5 +116,8 @@ async fn device_renews_by_enrolling_again_with_an_exhausted_token() {
     assert_eq!((renewed.tier, renewed.permissions), (first.tier, first.permissions));
     assert!(second.renew_after.unwrap() > now_ms());
     assert_eq!(ask().await.certificate, *renewed);
-    assert_eq!(service.token(&call(), "acme", &token_id).await.unwrap().value.uses, 1);
+    assert_eq!(
+        service.enrollment_tokens.get(&call(), "acme", &token_id).await.unwrap().value.uses,
+        1
+    );
 }

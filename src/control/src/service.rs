@@ -1,0 +1,268 @@
+//! The composition root, which gives each resource the state that it needs and nothing else.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use peat_gateway_cluster::Handle;
+use peat_gateway_keys::Keyring;
+
+use crate::access::api_tokens::ApiTokens;
+use crate::access::roles::Roles;
+use crate::access::sessions::Sessions;
+use crate::access::{Approvals, Authenticator};
+use crate::audit::accesses::AccessLog;
+use crate::audit::forwarding::AuditForwarding;
+use crate::audit::{Audit, Checkpoints};
+use crate::completeness::Completeness;
+use crate::cpu_pool::CpuPool;
+use crate::disconnections::Disconnections;
+use crate::documents::Documents;
+use crate::enrollment::certificates::Certificates;
+use crate::enrollment::inbox::Inbox;
+use crate::enrollment::requests::EnrollmentRequests;
+use crate::enrollment::rules::Rules;
+use crate::enrollment::tokens::EnrollmentTokens;
+use crate::enrollment::{Authority, Enrollment, GatewayCertificates, RuleSetCache};
+use crate::flow::EventFlow;
+use crate::formations::Formations;
+use crate::jobs::Jobs;
+use crate::journal::Journal;
+use crate::keys::Keys;
+use crate::limits::Capacity;
+use crate::members::Members;
+use crate::organizations::Organizations;
+use crate::presence::Presence;
+use crate::providers::{Providers, SignIn};
+use crate::refusals::RejectionLog;
+use crate::removal::Deletions;
+use crate::restored::Restore;
+use crate::search::ResourceSearch;
+use crate::settings::ReplicatedSettings;
+use crate::sinks::Sinks;
+use crate::sinks::letters::DeadLetters;
+use crate::snapshot::Snapshots;
+use crate::status::Status;
+use crate::store::Store;
+use crate::upgrade::Upgrades;
+use crate::usage::Quotas;
+use crate::vitals::Nodes;
+use crate::watch::Watches;
+use crate::{Cluster, Settings};
+
+/// The entry point to all of a node's operations: a shared pointer to its [`Resources`], as in
+/// `service.organizations.get(&call, "acme")`. Cloning it increments one reference count.
+#[derive(Clone)]
+pub struct Service(Arc<Resources>);
+
+/// A node's use cases, grouped by resource.
+#[non_exhaustive]
+pub struct Resources {
+    /// Creates, reads, updates and deletes organizations.
+    pub organizations: Organizations,
+    /// Reports how much of its quotas an organization uses.
+    pub quotas: Quotas,
+    /// Previews deletions.
+    pub deletions: Deletions,
+    /// Finds resources of any kind by ID, name or key.
+    pub search: ResourceSearch,
+    /// Manages formations and exports their mesh credentials.
+    pub formations: Formations,
+    /// Lists peers and devices with their connection status.
+    pub presence: Presence,
+    /// Previews which devices an action would disconnect.
+    pub disconnections: Disconnections,
+    /// Reports whether the gateway has all of each formation's data.
+    pub completeness: Completeness,
+    /// Reads documents and their history.
+    pub documents: Documents,
+    /// Reads and follows journals.
+    pub journal: Journal,
+    /// Manages and tests sinks, and reports their progress.
+    pub sinks: Sinks,
+    /// Lists, redrives and discards dead letters.
+    pub dead_letters: DeadLetters,
+    /// Samples and reports the event flow.
+    pub flow: EventFlow,
+    /// Starts watches, which stream changes to clients.
+    pub watches: Watches,
+    /// Handles the requests of devices: enrollment and renewal.
+    pub enrollment: Enrollment,
+    /// Lists, approves and denies a formation's pending devices.
+    pub enrollment_requests: EnrollmentRequests,
+    /// Lists and counts enrollment requests across formations.
+    pub inbox: Inbox,
+    /// Manages enrollment tokens.
+    pub enrollment_tokens: EnrollmentTokens,
+    /// Manages and simulates admission rules.
+    pub rules: Rules,
+    /// Lists, issues and revokes device certificates on behalf of operators.
+    pub certificates: Certificates,
+    /// Maintains the gateway's own certificate in each mesh.
+    pub gateway_certificates: GatewayCertificates,
+    /// Resolves credentials to callers, and records their use.
+    pub authenticator: Authenticator,
+    /// Creates, lists and revokes sessions.
+    pub sessions: Sessions,
+    /// Manages API tokens.
+    pub api_tokens: ApiTokens,
+    /// Manages role bindings and checks access.
+    pub roles: Roles,
+    /// Manages the two-person rule and its approvals.
+    pub approvals: Approvals,
+    /// Manages identity providers and verifies their credentials.
+    pub providers: Providers,
+    /// Signs people in through identity providers.
+    pub sign_in: SignIn,
+    /// Reads, searches, exports and verifies audit chains.
+    pub audit: Audit,
+    /// Signs audit chains.
+    pub checkpoints: Checkpoints,
+    /// Configures and runs the forwarding of audit chains.
+    pub audit_forwarding: AuditForwarding,
+    /// Records reads in the audit log.
+    pub access_log: AccessLog,
+    /// Records rejected requests in the audit log.
+    pub rejections: RejectionLog,
+    /// Reports the status of the cluster and of this node.
+    pub status: Status,
+    /// Queries every member for its vitals and backups.
+    pub nodes: Nodes,
+    /// Changes the cluster membership.
+    pub members: Members,
+    /// Raises the cluster version.
+    pub upgrades: Upgrades,
+    /// Reads and updates the cluster settings.
+    pub settings: ReplicatedSettings,
+    /// Reports on and rotates encryption keys.
+    pub keys: Keys,
+    /// Exports snapshots of the whole state.
+    pub snapshots: Snapshots,
+    /// Inspects and releases a restored cluster.
+    pub restore: Restore,
+    /// Starts, lists, cancels and runs jobs.
+    pub jobs: Jobs,
+    /// This node's concurrency limits for requests and streams.
+    pub capacity: Capacity,
+}
+
+impl Service {
+    /// Creates the service for a running node.
+    pub fn new(handle: Handle, keyring: Keyring, settings: Settings) -> Self {
+        Self::over(Arc::new(handle), keyring, settings)
+    }
+
+    /// Creates the service on top of any implementation of the cluster interface.
+    pub fn over(cluster: Arc<dyn Cluster>, keyring: Keyring, settings: Settings) -> Self {
+        Self(Arc::new(Resources::new(cluster, keyring, settings)))
+    }
+}
+
+impl Deref for Service {
+    type Target = Resources;
+
+    fn deref(&self) -> &Resources {
+        &self.0
+    }
+}
+
+impl Resources {
+    fn new(cluster: Arc<dyn Cluster>, keyring: Keyring, settings: Settings) -> Self {
+        let store = Store::new(cluster.clone());
+        let cpu_pool = CpuPool::default();
+        let rule_sets = Arc::<RuleSetCache>::default();
+        let mesh_node_name = Arc::<str>::from(settings.mesh_node_name);
+        let mesh_addresses = Arc::new(settings.mesh);
+        let sink_settings = Arc::new(settings.sinks);
+
+        // The resources that other resources depend on.
+        let flow = EventFlow::new(store.clone());
+        let authority = Authority::new(keyring.clone(), cpu_pool.clone());
+        let authenticator = Authenticator::new(store.clone());
+        let sessions = Sessions::new(store.clone(), authenticator.clone());
+        let providers = Providers::new(
+            store.clone(),
+            keyring.clone(),
+            Arc::new(settings.providers),
+            authenticator.clone(),
+            cpu_pool.clone(),
+        );
+        let access_log = AccessLog::new(store.clone());
+        let rejections = RejectionLog::new(store.clone());
+        let status = Status::new(store.clone(), cluster.clone());
+        let nodes = Nodes::new(store.clone(), cluster.clone(), rejections.clone());
+        let upgrades = Upgrades::new(cluster.clone());
+        let restore = Restore::new(store.clone(), upgrades.clone());
+
+        Self {
+            organizations: Organizations::new(store.clone()),
+            quotas: Quotas::new(store.clone()),
+            deletions: Deletions::new(store.clone()),
+            search: ResourceSearch::new(store.clone()),
+            formations: Formations::new(
+                store.clone(),
+                keyring.clone(),
+                mesh_node_name.clone(),
+                mesh_addresses,
+            ),
+            presence: Presence::new(store.clone()),
+            disconnections: Disconnections::new(store.clone()),
+            completeness: Completeness::new(store.clone(), nodes.clone()),
+            documents: Documents::new(store.clone(), access_log.clone()),
+            journal: Journal::new(store.clone(), authenticator.clone(), access_log.clone()),
+            sinks: Sinks::new(
+                store.clone(),
+                keyring.clone(),
+                sink_settings.clone(),
+                access_log.clone(),
+            ),
+            dead_letters: DeadLetters::new(store.clone(), access_log.clone()),
+            watches: Watches::new(
+                store.clone(),
+                authenticator.clone(),
+                flow.clone(),
+                status.clone(),
+                restore.clone(),
+            ),
+            enrollment: Enrollment::new(
+                store.clone(),
+                authority.clone(),
+                providers.clone(),
+                rule_sets.clone(),
+                cpu_pool.clone(),
+            ),
+            enrollment_requests: EnrollmentRequests::new(store.clone(), authority.clone()),
+            inbox: Inbox::new(store.clone()),
+            enrollment_tokens: EnrollmentTokens::new(store.clone()),
+            rules: Rules::new(store.clone(), providers.clone(), rule_sets, cpu_pool),
+            certificates: Certificates::new(store.clone(), authority.clone()),
+            gateway_certificates: GatewayCertificates::new(
+                store.clone(),
+                authority,
+                mesh_node_name,
+            ),
+            api_tokens: ApiTokens::new(store.clone()),
+            roles: Roles::new(store.clone()),
+            approvals: Approvals::new(store.clone()),
+            sign_in: SignIn::new(store.clone(), providers.clone(), sessions.clone()),
+            audit: Audit::new(store.clone(), authenticator.clone(), access_log.clone()),
+            checkpoints: Checkpoints::new(store.clone(), keyring.clone()),
+            audit_forwarding: AuditForwarding::new(store.clone(), keyring.clone(), sink_settings),
+            members: Members::new(store.clone(), cluster.clone()),
+            settings: ReplicatedSettings::new(store.clone()),
+            keys: Keys::new(store.clone(), keyring),
+            snapshots: Snapshots::new(cluster, rejections.clone()),
+            jobs: Jobs::new(store, nodes.clone()),
+            flow,
+            authenticator,
+            sessions,
+            providers,
+            access_log,
+            rejections,
+            status,
+            nodes,
+            upgrades,
+            restore,
+            capacity: Capacity::default(),
+        }
+    }
+}

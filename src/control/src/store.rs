@@ -1,0 +1,155 @@
+//! The replicated state as use cases see it: consistent reads and proposals.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use peat_gateway_cluster::{Changes, Consistency, KeyDepth, NodeStatus, Tap};
+use peat_gateway_state::command::{IDENTITY_FROM, Idempotency};
+use peat_gateway_state::ids::{Hash32, NodeId};
+use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader};
+use sha2::{Digest, Sha256};
+use tokio::sync::watch;
+
+use crate::{Call, Caller, Cluster, Error, PROPOSAL_TIMEOUT, READ_TIMEOUT, Reply, Snapshot};
+
+/// Reads the state and proposes commands. Cheap to clone.
+///
+/// It can't change the membership, raise the version or export a snapshot. The resources that do so hold the
+/// [`Cluster`] itself.
+#[derive(Clone)]
+pub(crate) struct Store {
+    cluster: Arc<dyn Cluster>,
+}
+
+impl Store {
+    pub(crate) fn new(cluster: Arc<dyn Cluster>) -> Self {
+        Self { cluster }
+    }
+
+    /// Returns a view with the consistency that the request specifies.
+    pub(crate) async fn read(&self, call: &Call) -> Result<Snapshot, Error> {
+        self.read_with(call.consistency).await
+    }
+
+    /// Returns a view of this node's applied state, however stale.
+    pub(crate) async fn read_local(&self) -> Result<Snapshot, Error> {
+        let consistency = Consistency { stale: true, ..Consistency::default() };
+        self.read_with(consistency).await
+    }
+
+    /// Returns a view of this node's applied state that includes `min_index`.
+    pub(crate) async fn read_since(&self, min_index: u64) -> Result<Snapshot, Error> {
+        let consistency = Consistency { stale: true, min_index, ..Consistency::default() };
+        self.read_with(consistency).await
+    }
+
+    /// Returns a linearizable view, for preparing a write.
+    pub(crate) async fn read_linearizable(&self, min_index: u64) -> Result<Snapshot, Error> {
+        let consistency = Consistency { min_index, ..Consistency::default() };
+        self.read_with(consistency).await
+    }
+
+    /// Returns a view with the given consistency.
+    pub(crate) async fn read_with(&self, consistency: Consistency) -> Result<Snapshot, Error> {
+        Ok(self.cluster.read(consistency, READ_TIMEOUT).await?)
+    }
+
+    /// Runs a long read on a blocking thread, with the consistency that the request specifies.
+    pub(crate) async fn read_blocking<T: Send + 'static>(
+        &self,
+        call: &Call,
+        read: impl FnOnce(&dyn Reader, &Caller) -> Result<T, Error> + Send + 'static,
+    ) -> Result<Reply<T>, Error> {
+        let (snapshot, caller) = (self.read(call).await?, call.caller.clone());
+        snapshot.read_long(move |reader| read(reader, &caller)).await
+    }
+
+    /// Proposes a client command. A rejection is returned as an error.
+    pub(crate) async fn propose(
+        &self,
+        call: &Call,
+        command: Command,
+    ) -> Result<Reply<Outcome>, Error> {
+        let envelope =
+            Envelope::new(call.actor(), command).with_idempotency(call.idempotency.clone());
+        if let Some(reason) = &call.reason
+            && self.cluster.cluster_version() < IDENTITY_FROM
+        {
+            // Log entries can't carry a reason until the upgrade is finished. That must not block the write.
+            tracing::info!(request_id = call.request_id, reason, "write request includes a reason");
+            return self.propose_envelope(&envelope).await;
+        }
+        self.propose_envelope(&envelope.with_reason(call.reason.clone())).await
+    }
+
+    /// Proposes a command with its actor. A rejection is returned as an error.
+    pub(crate) async fn propose_envelope(
+        &self,
+        envelope: &Envelope,
+    ) -> Result<Reply<Outcome>, Error> {
+        let committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
+        match committed.outcome {
+            Outcome::Refused(refusal) => Err(refusal.into()),
+            outcome => Ok(Reply { value: outcome, index: committed.applied_index }),
+        }
+    }
+
+    /// Proposes a command as this node. Idempotent for the same `batch`.
+    pub(crate) async fn propose_once(&self, batch: &str, command: Command) -> Result<(), Error> {
+        let request_digest = Hash32(Sha256::digest(batch.as_bytes()).into());
+        let idempotency = Idempotency { key: batch.to_owned(), request_digest };
+        let envelope =
+            Envelope::new(self.node_actor(), command).with_idempotency(Some(idempotency));
+        self.propose_envelope(&envelope).await.map(drop)
+    }
+
+    /// Returns the actor that represents this node in the audit log.
+    pub(crate) fn node_actor(&self) -> Actor {
+        Actor {
+            principal: format!("node:{}", self.cluster.node_id()),
+            source: String::new(),
+            request_id: String::new(),
+            method: None,
+        }
+    }
+
+    /// Returns the cluster version as applied on this node.
+    pub(crate) fn cluster_version(&self) -> u16 {
+        self.cluster.cluster_version()
+    }
+
+    /// Returns the last log index that this node has applied.
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.cluster.changes().borrow().applied
+    }
+
+    /// Subscribes to the counters that advance when this node applies entries.
+    pub(crate) fn changes(&self) -> watch::Receiver<Changes> {
+        self.cluster.changes()
+    }
+
+    /// Returns a feed of the rows written on this node, or `None` if there is no store.
+    pub(crate) fn tap(&self, depth: KeyDepth) -> Option<Tap> {
+        self.cluster.tap(depth)
+    }
+
+    /// Returns this node's ID.
+    pub(crate) fn node_id(&self) -> NodeId {
+        self.cluster.node_id()
+    }
+
+    /// Returns the leader known to this node.
+    pub(crate) fn leader(&self) -> Option<NodeId> {
+        self.cluster.leader()
+    }
+
+    /// Returns the members' IDs and names without contacting them.
+    pub(crate) fn named_members(&self) -> Vec<(NodeId, String)> {
+        self.cluster.named_members()
+    }
+
+    /// Queries every member for its status.
+    pub(crate) async fn members(&self, timeout: Duration) -> Vec<NodeStatus> {
+        self.cluster.members(timeout).await
+    }
+}
