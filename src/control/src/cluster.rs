@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::{
-    Changes, Committed, Consistency, Handle, KeyDepth, MemberAnswer, MembershipChanged,
-    MembershipError, MembershipOrder, MembershipView, NodeHealth, NodeStatus, ProposeError,
-    RaiseError, Raised, ReadIndexError, Tap, Upgrade,
+    Changes, Committed, Consistency, Handle, KeyDepth, LivenessError, MemberAnswer,
+    MembershipChanged, MembershipError, MembershipOrder, MembershipView, NodeHealth, NodeStatus,
+    ProposeError, RaiseError, Raised, ReadIndexError, ReadinessError, Tap, Upgrade,
 };
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::{Actor, Envelope, Reader};
@@ -55,6 +55,20 @@ pub struct SnapshotSource {
     /// Writes the snapshot. Blocks until the receiver has consumed it, and prevents the deletion of old
     /// rows in the meantime.
     pub write: WriteSnapshot,
+}
+
+/// A failed liveness or readiness check.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ProbeError {
+    /// The process is stuck.
+    #[error(transparent)]
+    Liveness(#[from] LivenessError),
+    /// The node isn't ready to serve.
+    #[error(transparent)]
+    Readiness(#[from] ReadinessError),
+    /// The reason given by a [`Cluster`] implementation that reports only text.
+    #[error("{0}")]
+    Other(String),
 }
 
 /// The node operations that the service needs. See [`Handle`] for their guarantees.
@@ -154,6 +168,11 @@ pub trait Cluster: Send + Sync + 'static {
     fn leader(&self) -> Option<NodeId>;
 
     /// Checks liveness. The error names the component that is stuck.
+    fn check_liveness(&self) -> Result<(), ProbeError> {
+        self.alive().map_err(ProbeError::Other)
+    }
+
+    #[doc(hidden)]
     fn alive(&self) -> Result<(), String> {
         Ok(())
     }
@@ -164,6 +183,11 @@ pub trait Cluster: Send + Sync + 'static {
     }
 
     /// Checks readiness. The error describes what the node is waiting for.
+    fn check_readiness(&self) -> Result<(), ProbeError> {
+        self.ready().map_err(ProbeError::Other)
+    }
+
+    /// Same as [`Cluster::check_readiness`], with the error as text.
     fn ready(&self) -> Result<(), String>;
 }
 
@@ -287,15 +311,23 @@ impl Cluster for Handle {
         Handle::leader(self)
     }
 
+    fn check_liveness(&self) -> Result<(), ProbeError> {
+        Ok(Handle::check_liveness(self)?)
+    }
+
     fn alive(&self) -> Result<(), String> {
-        Handle::alive(self)
+        Handle::check_liveness(self).map_err(|error| error.to_string())
     }
 
     fn health(&self) -> NodeHealth {
         Handle::health(self)
     }
 
+    fn check_readiness(&self) -> Result<(), ProbeError> {
+        Ok(Handle::check_readiness(self)?)
+    }
+
     fn ready(&self) -> Result<(), String> {
-        Handle::ready(self)
+        Handle::check_readiness(self).map_err(|error| error.to_string())
     }
 }

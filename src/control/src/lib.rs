@@ -73,7 +73,7 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{Actor, Outcome, query};
 
 pub use access::{Caller, Operation, Resource};
-pub use cluster::{Cluster, Snapshot, SnapshotSource};
+pub use cluster::{Cluster, ProbeError, Snapshot, SnapshotSource};
 pub use error::{Error, Kind};
 pub use refusals::Refusals;
 pub use service::{Resources, Service};

@@ -8,7 +8,7 @@ use peat_gateway_state::ids::NodeId;
 
 use super::access::{Operation, Resource, authorize};
 use super::store::Store;
-use super::{Call, Cluster, Error, Reply};
+use super::{Call, Cluster, Error, ProbeError, Reply};
 
 /// Timeout for members to respond. A member that doesn't is reported as down.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -79,8 +79,8 @@ impl Status {
     ///
     /// # Errors
     /// Describes the component that is stuck. Only a restart can fix it.
-    pub fn alive(&self) -> Result<(), String> {
-        self.cluster.alive()
+    pub fn check_liveness(&self) -> Result<(), ProbeError> {
+        self.cluster.check_liveness()
     }
 
     /// Returns the results of this node's disk and data checks.
@@ -92,8 +92,8 @@ impl Status {
     ///
     /// # Errors
     /// Describes what the node is still waiting for.
-    pub fn ready(&self) -> Result<(), String> {
-        self.cluster.ready()
+    pub fn check_readiness(&self) -> Result<(), ProbeError> {
+        self.cluster.check_readiness()
     }
 
     /// Returns the cluster ID, once this node belongs to a cluster.

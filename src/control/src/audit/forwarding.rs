@@ -142,7 +142,7 @@ impl AuditForwarding {
         drop(snapshot);
         let Some(sealed) = sealed else { return Ok((SinkCredentials::default(), binding)) };
         let opened = self.keyring.open(&binding, &sealed.envelope).await?;
-        Ok((SinkCredentials::decode(&opened).map_err(Error::internal)?, binding))
+        Ok((SinkCredentials::from_json(&opened).map_err(Error::internal)?, binding))
     }
 }
 

@@ -47,12 +47,12 @@ impl Service {
 
     #[doc(hidden)]
     pub fn alive(&self) -> Result<(), String> {
-        self.status.alive()
+        self.status.check_liveness().map_err(|error| error.to_string())
     }
 
     #[doc(hidden)]
     pub fn ready(&self) -> Result<(), String> {
-        self.status.ready()
+        self.status.check_readiness().map_err(|error| error.to_string())
     }
 
     #[doc(hidden)]

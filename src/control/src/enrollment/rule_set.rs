@@ -42,7 +42,7 @@ impl Rule {
     pub(super) fn parse(stored: AdmissionRule) -> Result<Self, Error> {
         let written: Written =
             serde_json::from_str(&stored.terms.condition).map_err(Error::internal)?;
-        Ok(Self { condition: written.checked().map_err(Error::internal)?, written, stored })
+        Ok(Self { condition: written.compile().map_err(Error::internal)?, written, stored })
     }
 
     pub(super) fn verdict(&self, case: RuleInput<'_>) -> Verdict {

@@ -133,7 +133,7 @@ impl Protocol {
         Ok(match kind {
             ProviderKind::Oidc => {
                 let mut settings: oidc::Settings = typed(given)?;
-                settings.tidy().map_err(|(field, why)| invalid(field, &why))?;
+                settings.normalize().map_err(|error| invalid(error.field(), &error.to_string()))?;
                 Self::Oidc(settings)
             }
             ProviderKind::Saml => Self::Saml(typed(given)?),

@@ -17,7 +17,8 @@ impl Settings {
     /// Builds the HTTP client for one provider.
     pub(super) fn fetcher(&self, name: &ScopedId, protocol: &Protocol) -> Result<Fetcher, Error> {
         let authorities = protocol.oidc().and_then(|oidc| oidc.ca_pem.as_ref());
-        let authorities = authorities.map(|text| pem::certificates(text.as_bytes())).transpose();
+        let authorities =
+            authorities.map(|text| pem::parse_certificates(text.as_bytes())).transpose();
         let authorities =
             authorities.map_err(|why| invalid("ca_pem", &format!("can't be used: {why}")))?;
         let mut client = net::builder(authorities)
@@ -33,7 +34,7 @@ impl Settings {
             };
             // A proxy would resolve names itself, bypassing the guard.
             client = client.no_proxy().dns_resolver(resolver);
-            check = |url| guard::check_host(url, ALLOW_PRIVATE);
+            check = |url| guard::check_host(url, ALLOW_PRIVATE).map_err(|error| error.to_string());
         }
         for (field, url) in entered_urls(protocol) {
             let allowed =

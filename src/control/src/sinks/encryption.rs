@@ -139,7 +139,7 @@ impl Sinks {
         let bound =
             binding(stored.seal_domain, org_id, kind, sink_id.as_str(), sealed.record_version);
         let opened = self.keyring.open(&bound, &sealed.envelope).await?;
-        SinkCredentials::decode(&opened).map(Some).map_err(Error::internal)
+        SinkCredentials::from_json(&opened).map(Some).map_err(Error::internal)
     }
 
     /// Returns the signing secret that a sink was created with, or `None` once it has been changed or deleted.

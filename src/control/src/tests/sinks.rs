@@ -37,7 +37,7 @@ async fn stored(service: &Service, sink: &str) -> (SinkCredentials, u64) {
     let version = sealed.record_version;
     let bound = binding([2; 16], &org, SecretKind::SinkCredentials, sink, version);
     let opened = service.keyring.open(&bound, &sealed.envelope).await.unwrap();
-    (SinkCredentials::decode(&opened).unwrap(), version)
+    (SinkCredentials::from_json(&opened).unwrap(), version)
 }
 
 #[tokio::test]
@@ -177,7 +177,7 @@ async fn invalid_credentials_are_rejected_with_a_field_pointer() {
         let credentials = given(json);
         let new = NewSink { sink_type: kind.clone(), ..webhook(URL, Some(credentials.clone())) };
         service.sinks.create(&call(), "acme", new).await.unwrap();
-        assert_eq!(SinkCredentials::decode(&credentials.encode()).unwrap(), credentials);
+        assert_eq!(SinkCredentials::from_json(&credentials.encode()).unwrap(), credentials);
         assert!(!format!("{credentials:?}").contains("\"u\""));
     }
     assert!(serde_json::from_str::<SinkCredentials>(r#"{"unknown":"x"}"#).is_err());
