@@ -7,6 +7,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_cdc::sinks::{
     AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, SinkType,
@@ -90,10 +91,14 @@ struct Forwarder {
 
 impl Forwarder {
     async fn run(mut self) {
-        let (mut destination, mut delay) = (None, LOOK_INTERVAL);
+        let backoff = ExponentialBuilder::new()
+            .with_min_delay(LOOK_INTERVAL)
+            .with_max_delay(RETRY_DELAY_MAX)
+            .without_max_times();
+        let (mut destination, mut delays) = (None, backoff.build());
         loop {
             let Err(error) = self.round(&mut destination).await else {
-                delay = LOOK_INTERVAL;
+                delays = backoff.build();
                 continue;
             };
             let failure = Some(error.to_string());
@@ -103,8 +108,7 @@ impl Forwarder {
                 // If the report fails, it is retried after the next attempt.
                 self.report(None, failure).await.ok();
             }
-            tokio::time::sleep(delay).await;
-            delay = RETRY_DELAY_MAX.min(delay * 2);
+            tokio::time::sleep(delays.next().unwrap_or(RETRY_DELAY_MAX)).await;
         }
     }
 
