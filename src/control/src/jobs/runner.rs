@@ -57,7 +57,8 @@ impl Jobs {
     /// Requests snapshots until a member has saved one that contains the job's own log entry.
     async fn back_up(&self, job: &Job) -> Result<JobProgress, Error> {
         let (mut is_saving, mut can_save) = (false, false);
-        let mut failure = "no node that answers saves backups: set PEAT_BACKUP_DIR".to_owned();
+        let mut failure =
+            "no responding node is configured to save backups: set PEAT_BACKUP_DIR".to_owned();
         for member in self.nodes.query_all::<Option<BackupStatus>>(Question::Backups).await?.value {
             let Ok(Some(status)) = member.answer else { continue };
             if let Some(saved) = status.snapshots.iter().find(|saved| saved.index >= job.index) {
@@ -97,9 +98,9 @@ fn verify(view: &dyn Reader, job: &Job, head: AuditHead) -> Result<JobProgress, 
     } else if last < head.number {
         return Ok(JobProgress { done: last, ..JobProgress::default() });
     } else if end != head {
-        Err(format!("entry {last} is not the entry that the chain's head names"))
+        Err(format!("entry {last} doesn't match the chain's head"))
     } else {
-        Ok(format!("intact up to the hash {}", head.hash))
+        Ok(format!("intact up to hash {}", head.hash))
     };
     Ok(ended(end.number, result))
 }
