@@ -75,26 +75,26 @@ impl Bug {
 
 #[cfg(test)]
 thread_local! {
-    static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
+    static INJECTED: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
 /// Injects a bug on this thread.
 #[cfg(test)]
-pub(crate) fn plant(bug: Option<Bug>) {
-    PLANTED.set(bug);
+pub(crate) fn inject(bug: Option<Bug>) {
+    INJECTED.set(bug);
 }
 
 /// Whether the bug is injected on this thread.
 #[cfg(test)]
 pub fn planted(bug: Bug) -> bool {
-    PLANTED.get() == Some(bug)
+    INJECTED.get() == Some(bug)
 }
 
 /// Whether the bug is injected in this process, which is the case if `PG_JEPSEN_MUTANT` names it.
 #[cfg(not(test))]
 pub fn planted(bug: Bug) -> bool {
-    static PLANTED: OnceLock<String> = OnceLock::new();
-    let name = PLANTED.get_or_init(|| std::env::var("PG_JEPSEN_MUTANT").unwrap_or_default());
+    static INJECTED: OnceLock<String> = OnceLock::new();
+    let name = INJECTED.get_or_init(|| std::env::var("PG_JEPSEN_MUTANT").unwrap_or_default());
     !name.is_empty() && *name == format!("{bug:?}")
 }
 
@@ -105,9 +105,9 @@ pub(crate) fn apply(
     at: &EntryPosition,
     envelope: &[u8],
 ) -> Result<Applied, ApplyError> {
-    let believed = planted(Bug::OldEpochAccepted).then(|| believed(envelope)).flatten();
+    let claimed = planted(Bug::OldEpochAccepted).then(|| fence_of(envelope)).flatten();
     let newest = query::epoch(rows)?;
-    let (Some(Fence { term, epoch: Some(epoch) }), Some(newest)) = (believed, newest) else {
+    let (Some(Fence { term, epoch: Some(epoch) }), Some(newest)) = (claimed, newest) else {
         return peat_gateway_state::apply(rows, at, envelope);
     };
     let key = || keys::cluster(ClusterKey::Epoch);
@@ -118,7 +118,7 @@ pub(crate) fn apply(
 }
 
 /// Returns the fence of a command that appends changes or commits cursors.
-fn believed(envelope: &[u8]) -> Option<Fence> {
+fn fence_of(envelope: &[u8]) -> Option<Fence> {
     match codec::decode::<Envelope>(envelope).ok()?.command {
         Command::AppendChanges(work) => Some(work.fence),
         Command::CommitCursors(work) => Some(work.fence),
@@ -128,13 +128,13 @@ fn believed(envelope: &[u8]) -> Option<Fence> {
 
 /// Whether [`Bug::AuditEntryLeftOut`] or [`Bug::TokenUseForgotten`] drops this row. The decision depends on
 /// the row's content, so that all nodes agree.
-pub(crate) fn leaves_out(space: Space, row: &Option<Vec<u8>>) -> bool {
+pub(crate) fn drops_row(space: Space, row: &Option<Vec<u8>>) -> bool {
     const ONE_OF: u8 = 64;
     let Some(row) = row else { return false };
     match space {
         Space::Audit => {
-            let unlucky = row.last().is_some_and(|byte| byte % ONE_OF == 7);
-            unlucky && planted(Bug::AuditEntryLeftOut)
+            let is_selected = row.last().is_some_and(|byte| byte % ONE_OF == 7);
+            is_selected && planted(Bug::AuditEntryLeftOut)
         }
         Space::EnrollmentToken => {
             let used = |token: EnrollmentToken| token.uses > 0;
@@ -144,7 +144,7 @@ pub(crate) fn leaves_out(space: Space, row: &Option<Vec<u8>>) -> bool {
     }
 }
 
-/// Undoes the hash update for a row that [`leaves_out`] drops. Otherwise the scrub would notice
+/// Undoes the hash update for a row that [`drops_row`] drops. Otherwise the scrub would notice
 /// that the rows don't match the state hash.
 pub(crate) fn unhash(
     hash: &mut StateHash,
@@ -163,15 +163,15 @@ pub(crate) fn snapshot_families() -> &'static [Family] {
     &Family::ALL[..all - usize::from(planted(Bug::SnapshotIncomplete))]
 }
 
-/// Maximum number of appends queued for [`answers_when_sent`]. Further appends are not acknowledged.
+/// Maximum number of appends queued for [`ack_when_sent`]. Further appends are not acknowledged.
 pub(crate) const SENT_MAX: usize = 65_536;
 
 /// With [`Bug::ReplicatedWhenSent`]: acknowledges every append on the follower's behalf. The real
 /// responses are read and discarded, so that the stream keeps flowing.
-pub(crate) fn answers_when_sent<T: Send + 'static>(
+pub(crate) fn ack_when_sent<T: Send + 'static>(
     sent: Receiver<Option<LogId>>,
-    answers: impl Stream<Item = T> + Send + 'static,
+    responses: impl Stream<Item = T> + Send + 'static,
 ) -> impl Stream<Item = StreamAppendResult<TypeConfig>> {
-    tokio::spawn(answers.for_each(|_| ready(())));
+    tokio::spawn(responses.for_each(|_| ready(())));
     ReceiverStream::new(sent).map(Ok)
 }

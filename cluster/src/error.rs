@@ -99,7 +99,7 @@ pub enum ReadIndexError {
         demanded: u64,
     },
     /// This node hasn't heard from a leader within the allowed staleness.
-    #[error("{}; the maximum staleness is {limit_ms} ms", last_heard(*.age_ms))]
+    #[error("{}; the maximum staleness is {limit_ms} ms", describe_last_contact(*.age_ms))]
     Stale {
         /// Milliseconds since the node last heard from a leader; `u64::MAX` if it hasn't since startup.
         age_ms: u64,
@@ -267,7 +267,7 @@ pub enum StartError {
     Consensus(String),
 }
 
-fn last_heard(age_ms: u64) -> String {
+fn describe_last_contact(age_ms: u64) -> String {
     if age_ms == u64::MAX {
         return "this node hasn't received the commit index yet".to_owned();
     }

@@ -225,7 +225,7 @@ impl Handle {
         without: Vec<NodeId>,
         timeout: Duration,
     ) -> Result<Raised, RaiseError> {
-        self.parts.raiser().raise_version(actor, without, timeout).await
+        self.parts.upgrader().raise_version(actor, without, timeout).await
     }
 
     /// Changes the cluster membership or transfers leadership, forwarding the request to the leader if
@@ -243,8 +243,8 @@ impl Handle {
         expected: Option<u64>,
         timeout: Duration,
     ) -> Result<MembershipChanged, MembershipError> {
-        let request = Request { order: Operation::Asked(order), actor, expected };
-        self.parts.orders().change_members(request, timeout).await
+        let request = Request { order: Operation::Operator(order), actor, expected };
+        self.parts.membership_router().change_members(request, timeout).await
     }
 
     /// Returns the membership's log index, whether a change is in progress, and the removed nodes,
@@ -272,7 +272,7 @@ impl Handle {
     /// # Errors
     /// Rejected if this node already belongs to a cluster; unavailable if other nodes are still missing.
     pub async fn found(&self, timeout: Duration) -> Result<(), MembershipError> {
-        self.parts.founder().found_cluster(timeout).await
+        self.parts.bootstrapper().bootstrap_on_request(timeout).await
     }
 
     /// Sends a join request for this waiting node to the members at these addresses, and waits until log
@@ -288,7 +288,7 @@ impl Handle {
         addresses: &[String],
         timeout: Duration,
     ) -> Result<(), MembershipError> {
-        self.parts.founder().join_on_order(addresses, timeout).await
+        self.parts.bootstrapper().join_on_request(addresses, timeout).await
     }
 
     /// Returns the leader's ID from local state, which may be stale; `None` if no leader is
@@ -318,16 +318,16 @@ impl Handle {
     }
 
     /// Registers this node's handler for [`Handle::survey`] queries. The node holds a weak reference, so the
-    /// caller must keep `respondent` alive. Only the first call has an effect.
-    pub fn respond_with(&self, respondent: &Arc<dyn Respondent>) {
-        self.parts.surveys.respond_with(respondent);
+    /// caller must keep `handler` alive. Only the first call has an effect.
+    pub fn respond_with(&self, handler: &Arc<dyn Respondent>) {
+        self.parts.peer_queries.respond_with(handler);
     }
 
     /// Sends a query to the [`Respondent`] of every member in parallel, including this node. Requires neither
     /// a leader nor a quorum.
     ///
     /// Dropping the future discards the responses; a handler that has already started runs to completion.
-    pub async fn survey(&self, question: &str, timeout: Duration) -> Vec<MemberAnswer> {
-        self.parts.surveys.ask_all(&self.parts.core, question, timeout).await
+    pub async fn survey(&self, query: &str, timeout: Duration) -> Vec<MemberAnswer> {
+        self.parts.peer_queries.query_all(&self.parts.core, query, timeout).await
     }
 }

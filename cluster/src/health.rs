@@ -134,13 +134,13 @@ impl Health {
     }
 
     /// Returns the detail of [`Health::disabling_alarm`].
-    pub(crate) fn unfit(&self) -> Option<String> {
+    pub(crate) fn unhealthy_reason(&self) -> Option<String> {
         self.disabling_alarm().map(|alarm| alarm.detail)
     }
 
     /// Whether this node may lead and campaign.
     pub(crate) fn may_lead(&self) -> bool {
-        self.unfit().is_none() && !self.has(AlarmCode::ClockWrong)
+        self.unhealthy_reason().is_none() && !self.has(AlarmCode::ClockWrong)
     }
 
     /// Returns the detail of a disk space alarm that blocks client writes, if any.
@@ -173,21 +173,21 @@ mod tests {
     #[test]
     fn alarm_is_reported_until_cleared_and_corruption_is_never_cleared() {
         let health = Health::new();
-        assert_eq!(health.unfit(), None);
+        assert_eq!(health.unhealthy_reason(), None);
         health.raise(AlarmCode::DiskStalled, "stuck");
         health.raise(AlarmCode::NoSpace, "full");
-        assert_eq!(health.unfit().as_deref(), Some("stuck"));
+        assert_eq!(health.unhealthy_reason().as_deref(), Some("stuck"));
         assert_eq!(health.no_space().as_deref(), Some("full"));
         health.clear(AlarmCode::DiskStalled);
-        assert_eq!(health.unfit(), None);
+        assert_eq!(health.unhealthy_reason(), None);
         assert!(health.may_lead());
         health.raise(AlarmCode::ClockWrong, "an hour late");
         assert!(!health.may_lead());
-        assert_eq!(health.unfit(), None, "the node still follows and serves");
+        assert_eq!(health.unhealthy_reason(), None, "the node still follows and serves");
         health.clear(AlarmCode::ClockWrong);
         health.raise(AlarmCode::Damaged, "flipped");
         health.clear(AlarmCode::Damaged);
-        assert_eq!(health.unfit().as_deref(), Some("flipped"));
+        assert_eq!(health.unhealthy_reason().as_deref(), Some("flipped"));
         let codes: Vec<_> = health.alarms().into_iter().map(|alarm| alarm.code).collect();
         assert_eq!(codes, ["no_space", "damaged"]);
     }

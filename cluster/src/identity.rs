@@ -37,7 +37,7 @@ impl Identity {
     /// The write to the store failed.
     pub(crate) fn adopt(&self, store: &Store, cluster_id: [u8; 16]) -> Result<[u8; 16], String> {
         let guard = self.adopting.lock();
-        let belongs_to = match self.cluster_id.get() {
+        let bound_to = match self.cluster_id.get() {
             Some(known) => *known,
             None => {
                 store.adopt(cluster_id).map_err(|error| error.to_string())?;
@@ -45,6 +45,6 @@ impl Identity {
             }
         };
         drop(guard);
-        Ok(belongs_to)
+        Ok(bound_to)
     }
 }

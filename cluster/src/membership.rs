@@ -123,7 +123,7 @@ pub enum MembershipError {
 }
 
 impl MembershipError {
-    pub(crate) fn refused(kind: RefusalKind, code: &str, detail: impl Into<String>) -> Self {
+    pub(crate) fn rejected(kind: RefusalKind, code: &str, detail: impl Into<String>) -> Self {
         Self::Refused(Refusal::new(kind, code, detail))
     }
 }

@@ -35,7 +35,7 @@ const END: &str = "-----END ";
 /// The text after a section's name.
 const DASHES: &str = "-----";
 /// Section names that may appear in errors. Any other name might be part of a corrupt key.
-const SHOWN: &[&str] = &[
+const KNOWN_SECTIONS: &[&str] = &[
     "CERTIFICATE",
     "CERTIFICATE REQUEST",
     "EC PARAMETERS",
@@ -114,8 +114,9 @@ pub enum OtherContent {
 
 impl OtherContent {
     fn new(sections: &[Section<'_>], file: &[u8]) -> Self {
-        let known =
-            |section: &Section<'_>| SHOWN.iter().find(|name| **name == section.name).copied();
+        let known = |section: &Section<'_>| {
+            KNOWN_SECTIONS.iter().find(|name| **name == section.name).copied()
+        };
         let names: Vec<_> = sections.iter().filter_map(known).collect();
         if !names.is_empty() {
             Self::Sections(names)
@@ -229,10 +230,10 @@ impl Section<'_> {
     fn content(&self) -> Result<Zeroizing<Vec<u8>>, ParseError> {
         // Every section is labeled as a private key, because the parser decodes keys in constant
         // time.
-        let mut tidy = Zeroizing::new(format!("{BEGIN}PRIVATE KEY{DASHES}\n"));
-        tidy.extend(self.body.chars().filter(|c| !is_invisible(*c) && !"\"'\\".contains(*c)));
-        tidy.push_str(&format!("\n{END}PRIVATE KEY{DASHES}\n"));
-        match <(SectionKind, Vec<u8>)>::from_pem_slice(tidy.as_bytes()) {
+        let mut normalized = Zeroizing::new(format!("{BEGIN}PRIVATE KEY{DASHES}\n"));
+        normalized.extend(self.body.chars().filter(|c| !is_invisible(*c) && !"\"'\\".contains(*c)));
+        normalized.push_str(&format!("\n{END}PRIVATE KEY{DASHES}\n"));
+        match <(SectionKind, Vec<u8>)>::from_pem_slice(normalized.as_bytes()) {
             Ok((_, content)) if !content.is_empty() => Ok(Zeroizing::new(content)),
             _ => Err(ParseError::InvalidBase64),
         }
@@ -351,12 +352,12 @@ mod tests {
             (b"-----BEGIN PRIVATE KEY-----\n%%\n-----END PRIVATE KEY-----", "corrupt"),
         ];
         for (file, expected) in cases {
-            let refused = parse_private_key(file).unwrap_err().to_string();
-            assert!(refused.contains(expected), "{expected}: {refused}");
-            assert!(!refused.contains(&secret), "{expected}: {refused}");
+            let message = parse_private_key(file).unwrap_err().to_string();
+            assert!(message.contains(expected), "{expected}: {message}");
+            assert!(!message.contains(&secret), "{expected}: {message}");
         }
-        let refused = parse_certificates(key.as_bytes()).unwrap_err().to_string();
-        assert!(refused.ends_with("no certificate in PEM form, only PRIVATE KEY"), "{refused}");
+        let message = parse_certificates(key.as_bytes()).unwrap_err().to_string();
+        assert!(message.ends_with("no certificate in PEM form, only PRIVATE KEY"), "{message}");
     }
 
     #[test]
@@ -367,7 +368,7 @@ mod tests {
         let ordered = key_owner_first(chain.clone(), &key);
         assert_eq!(ordered, [chain[1].clone(), chain[0].clone()]);
         assert_eq!(key_owner_first(ordered.clone(), &key), ordered);
-        let strange = vec![chain[0].clone()];
-        assert_eq!(key_owner_first(strange.clone(), &key), strange);
+        let unrelated = vec![chain[0].clone()];
+        assert_eq!(key_owner_first(unrelated.clone(), &key), unrelated);
     }
 }

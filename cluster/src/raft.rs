@@ -86,7 +86,7 @@ pub(crate) struct PersistedAck {
 impl PersistedAck {
     /// Whether a node whose current state is `now` has lost this vote or ack. The log may be shorter in a later
     /// term, because that term's leader may have truncated entries that were never committed.
-    pub(crate) fn is_forgotten(&self, now: &PersistedAck) -> bool {
+    pub(crate) fn is_lost_by(&self, now: &PersistedAck) -> bool {
         now.term < self.term || now.term == self.term && now.acknowledged < self.acknowledged
     }
 }

@@ -66,8 +66,8 @@ mod tests {
         for file in files {
             assert_eq!(decode(&file).unwrap(), "päat\r\n", "{file:?}");
         }
-        let refused = decode(b"p\xe4at").unwrap_err().to_string();
-        assert!(!refused.contains("at\""), "{refused}");
+        let message = decode(b"p\xe4at").unwrap_err().to_string();
+        assert!(!message.contains("at\""), "{message}");
     }
 
     #[test]

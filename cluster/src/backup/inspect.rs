@@ -54,11 +54,11 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
     let mut seen = Progress { rows: 0, rows_total: header.rows };
     progress(seen);
     reader.each_row(|_, space, key, value| {
-        let place = Space::ALL.iter().position(|other| *other == space).unwrap_or_default();
-        spaces[place].0 += 1;
-        spaces[place].1 += (key.len() + value.len()) as u64;
+        let position = Space::ALL.iter().position(|other| *other == space).unwrap_or_default();
+        spaces[position].0 += 1;
+        spaces[position].1 += (key.len() + value.len()) as u64;
         if space == Space::Cluster {
-            note(&mut found, &key[1..], value)?;
+            record(&mut found, &key[1..], value)?;
         }
         seen.rows += 1;
         if seen.rows.is_multiple_of(REPORT_ROWS) {
@@ -79,14 +79,14 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
 
 /// Initializes an inspection from the snapshot's header.
 fn about(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError> {
-    let damaged = |what: &str| StoreError::Snapshot(format!("it is corrupt: {what}"));
+    let corrupt = |what: &str| StoreError::Snapshot(format!("it is corrupt: {what}"));
     let membership = stored_membership_from_stored(header.membership.clone().unwrap_or_default())
-        .map_err(|error| damaged(&error.to_string()))?;
-    let hash: StateHash = codec::decode(&header.state_hash).map_err(|error| damaged(&error))?;
+        .map_err(|error| corrupt(&error.to_string()))?;
+    let hash: StateHash = codec::decode(&header.state_hash).map_err(|error| corrupt(&error))?;
     let cluster_id = match header.cluster_id.len() {
         0 => None,
         16 => header.cluster_id[..].try_into().ok(),
-        _ => return Err(damaged("its cluster ID is not 16 bytes long")),
+        _ => return Err(corrupt("its cluster ID is not 16 bytes long")),
     };
     Ok(Inspection {
         format: header.format,
@@ -106,7 +106,7 @@ fn about(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError> {
 }
 
 /// Adds the cluster's settings, origin or clock to the inspection, if the row holds one of them.
-fn note(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
+fn record(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
     let wrong = |reason: String| StoreError::Snapshot(format!("it is corrupt: {reason}"));
     if key == [ClusterKey::Settings as u8] {
         let settings: ClusterSettings = codec::decode(value).map_err(wrong)?;

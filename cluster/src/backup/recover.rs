@@ -9,12 +9,12 @@ use peat_gateway_state::apply::restore::{Backup, Facts};
 use peat_gateway_state::ids::NodeId;
 
 use super::inspect::members;
-use super::restore::{Operator, Source, from_file, make, mint};
+use super::restore::{Operator, Source, build_directory, from_file, generate_cluster_id};
 use super::{Made, PendingEntry, Progress, SnapshotError, Survey, inspect, unix_ms};
 use crate::store::restore::{Directory, Keep, RestoreOperation, Survivor, complete_switch};
 
 /// Minimum number of hexadecimal digits of the state hash that the operator must type.
-const TYPED_DIGITS_MIN: usize = 8;
+const CONFIRMATION_DIGITS_MIN: usize = 8;
 /// Number of rows between progress reports.
 const REPORT_ROWS: u64 = 4_096;
 
@@ -49,34 +49,34 @@ pub fn recover(
     operator: &Operator,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Made, SnapshotError> {
-    let refused = |error| SnapshotError::of_directory(&error);
+    let directory_error = |error| SnapshotError::of_directory(&error);
     let directory = existing(data_dir)?;
-    let lock = directory.lock().map_err(refused)?;
-    if complete_switch(&directory).map_err(refused)? {
+    let lock = directory.lock().map_err(directory_error)?;
+    if complete_switch(&directory).map_err(directory_error)? {
         return Ok(Made::Completed);
     }
     if let Some(file) = &options.from_snapshot {
         let inspection = inspect(file, progress)?;
-        check_typed(&options.accepted, &inspection.state_hash.to_string())?;
+        check_confirmation(&options.accepted, &inspection.state_hash.to_string())?;
         // The old data is moved aside even if it can't be opened.
         let old = Some(Survivor::open(&directory, lock).map_or(0, |old| old.identity.node_id));
-        let _lock = directory.lock().map_err(refused)?;
+        let _lock = directory.lock().map_err(directory_error)?;
         let source = Source { file, inspection: &inspection, backup: Backup::default() };
         return from_file(&source, &directory, RestoreOperation::Recover, old, operator, progress)
             .map(Made::New);
     }
-    directory.check_ours().map_err(refused)?;
-    let survivor = Survivor::open(&directory, lock).map_err(refused)?;
+    directory.check_ours().map_err(directory_error)?;
+    let survivor = Survivor::open(&directory, lock).map_err(directory_error)?;
     let keep = keep(options.keep_unconfirmed);
     let survey = survey_of(&directory, &survivor, keep)?;
-    check_typed(&options.accepted, &survey.kept_hash.to_string())?;
+    check_confirmation(&options.accepted, &survey.kept_hash.to_string())?;
     let terms = [
         survivor.applied.map_or(0, |id| id.leader_id.term),
         survivor.last.leader_id.term,
         survivor.vote.as_ref().map_or(0, |vote| vote.leader_id.term),
     ];
     let facts = Facts {
-        cluster_id: mint()?,
+        cluster_id: generate_cluster_id()?,
         from_cluster: survey.cluster_id,
         from_index: survey.kept_index,
         from_state_hash: survey.kept_hash,
@@ -94,7 +94,7 @@ pub fn recover(
     let mut seen = Progress::default();
     // The survivor holds the directory lock until the switch is complete.
     let old = Some(survivor.identity.node_id);
-    make(&directory, RestoreOperation::Recover, facts, old, |add| {
+    build_directory(&directory, RestoreOperation::Recover, facts, old, |add| {
         survivor.rows(keep, &mut |family, key, value| {
             seen.rows += 1;
             if seen.rows % REPORT_ROWS == 0 {
@@ -118,18 +118,18 @@ fn existing(data_dir: &Path) -> Result<Directory, SnapshotError> {
             data_dir.display()
         )));
     }
-    let refused = |error| SnapshotError::of_directory(&error);
-    let directory = Directory::create(data_dir).map_err(refused)?;
-    directory.check_not_retired().map_err(refused)?;
+    let directory_error = |error| SnapshotError::of_directory(&error);
+    let directory = Directory::create(data_dir).map_err(directory_error)?;
+    directory.check_not_retired().map_err(directory_error)?;
     Ok(directory)
 }
 
 fn open(data_dir: &Path) -> Result<(Directory, Survivor), SnapshotError> {
-    let refused = |error| SnapshotError::of_directory(&error);
+    let directory_error = |error| SnapshotError::of_directory(&error);
     let directory = existing(data_dir)?;
-    let lock = directory.lock().map_err(refused)?;
-    directory.check_ours().map_err(refused)?;
-    let survivor = Survivor::open(&directory, lock).map_err(refused)?;
+    let lock = directory.lock().map_err(directory_error)?;
+    directory.check_ours().map_err(directory_error)?;
+    let survivor = Survivor::open(&directory, lock).map_err(directory_error)?;
     Ok((directory, survivor))
 }
 
@@ -138,23 +138,23 @@ fn survey_of(
     survivor: &Survivor,
     keep: Keep,
 ) -> Result<Survey, SnapshotError> {
-    let damaged = |error| {
+    let corrupt = |error| {
         let reason = format!(
             "{}; recover from a snapshot instead: --from-snapshot FILE",
             crate::causes::chain(&error)
         );
-        SnapshotError::of_directory(&directory.refuse(reason))
+        SnapshotError::of_directory(&directory.error(reason))
     };
-    let applied_hash = survivor.verify().map_err(damaged)?;
+    let applied_hash = survivor.verify().map_err(corrupt)?;
     // A diverged state can be internally consistent, but must not become the state of a new cluster.
     if directory.check_in_service().is_err() {
         let reason = "its node took itself out of service (see the OUT-OF-SERVICE file); recover from another \
                       node's directory, or from a snapshot: --from-snapshot FILE";
-        return Err(SnapshotError::of_directory(&directory.refuse(reason.to_owned())));
+        return Err(SnapshotError::of_directory(&directory.error(reason.to_owned())));
     }
     let kept_index = survivor.kept(keep);
-    let pending = survivor.pending().map_err(damaged)?;
-    let kept_hash = survivor.kept_hash(keep).map_err(damaged)?;
+    let pending = survivor.pending().map_err(corrupt)?;
+    let kept_hash = survivor.kept_hash(keep).map_err(corrupt)?;
     let pending = pending.into_iter().map(|entry| PendingEntry {
         index: entry.id.index,
         term: entry.id.leader_id.term,
@@ -165,27 +165,27 @@ fn survey_of(
     Ok(Survey {
         cluster_id: survivor.identity.cluster_id.unwrap_or_default(),
         node_id: NodeId(survivor.identity.node_id),
-        members: members(&survivor.membership().map_err(damaged)?),
+        members: members(&survivor.membership().map_err(corrupt)?),
         applied_index: survivor.applied.map_or(0, |id| id.index),
         applied_hash,
         committed_index: survivor.committed.map_or(0, |id| id.index),
         last_log_index: survivor.last.index,
         lost_entries: survivor
-            .promised
-            .map_or(0, |promised| promised.saturating_sub(survivor.last.index)),
+            .acknowledged
+            .map_or(0, |acknowledged| acknowledged.saturating_sub(survivor.last.index)),
         pending: pending.collect(),
         kept_index,
         kept_hash,
     })
 }
 
-fn check_typed(typed: &str, hash: &str) -> Result<(), SnapshotError> {
-    let typed = typed.trim().to_ascii_lowercase();
-    if typed.len() >= TYPED_DIGITS_MIN && hash.starts_with(&typed) {
+fn check_confirmation(confirmation: &str, hash: &str) -> Result<(), SnapshotError> {
+    let confirmation = confirmation.trim().to_ascii_lowercase();
+    if confirmation.len() >= CONFIRMATION_DIGITS_MIN && hash.starts_with(&confirmation) {
         return Ok(());
     }
     Err(SnapshotError::Refused(format!(
-        "the confirmation does not match the state hash; type at least the first {TYPED_DIGITS_MIN} digits \
+        "the confirmation does not match the state hash; type at least the first {CONFIRMATION_DIGITS_MIN} digits \
          of {hash}"
     )))
 }

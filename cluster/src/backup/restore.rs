@@ -48,14 +48,14 @@ pub fn restore(
     operator: &Operator,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Made, SnapshotError> {
-    let refused = |error| SnapshotError::of_directory(&error);
+    let directory_error = |error| SnapshotError::of_directory(&error);
     let inspection = inspect(file, progress)?;
-    let directory = Directory::create(data_dir).map_err(refused)?;
-    let _lock = directory.lock().map_err(refused)?;
-    if complete_switch(&directory).map_err(refused)? {
+    let directory = Directory::create(data_dir).map_err(directory_error)?;
+    let _lock = directory.lock().map_err(directory_error)?;
+    if complete_switch(&directory).map_err(directory_error)? {
         return Ok(Made::Completed);
     }
-    check_empty(&directory).map_err(refused)?;
+    check_empty(&directory).map_err(directory_error)?;
     let source = Source { file, inspection: &inspection, backup };
     from_file(&source, &directory, RestoreOperation::Restore, None, operator, progress)
         .map(Made::New)
@@ -72,7 +72,7 @@ pub(super) struct Source<'a> {
 pub(super) fn from_file(
     source: &Source<'_>,
     directory: &Directory,
-    verb: RestoreOperation,
+    operation: RestoreOperation,
     old_node: Option<u64>,
     operator: &Operator,
     progress: &mut dyn FnMut(Progress),
@@ -85,7 +85,7 @@ pub(super) fn from_file(
     };
     let name = file.file_name().unwrap_or(file.as_os_str()).to_string_lossy();
     let facts = Facts {
-        cluster_id: mint()?,
+        cluster_id: generate_cluster_id()?,
         from_cluster,
         from_index: inspection.applied_index,
         from_state_hash: inspection.state_hash,
@@ -96,7 +96,7 @@ pub(super) fn from_file(
         backup: Some(*backup),
     };
     let mut seen = Progress { rows: 0, rows_total: inspection.rows };
-    make(directory, verb, facts, old_node, |add| {
+    build_directory(directory, operation, facts, old_node, |add| {
         let reader = SnapshotReader::open(file)?;
         reader.each_row(|family, _, key, value| {
             seen.rows += 1;
@@ -109,23 +109,23 @@ pub(super) fn from_file(
 }
 
 /// Builds the new directory and switches to it. With `old_node`, that node's data is moved aside.
-pub(super) fn make(
+pub(super) fn build_directory(
     directory: &Directory,
-    verb: RestoreOperation,
+    operation: RestoreOperation,
     facts: Facts,
     old_node: Option<u64>,
     fill: impl FnOnce(&mut AddRow<'_>) -> Result<(), StoreError>,
 ) -> Result<NewCluster, SnapshotError> {
-    let refused = |error| SnapshotError::of_directory(&error);
-    let node_id = new_node_id(directory).map_err(refused)?;
+    let directory_error = |error| SnapshotError::of_directory(&error);
+    let node_id = new_node_id(directory).map_err(directory_error)?;
     let (cluster_id, from_cluster) = (facts.cluster_id, facts.from_cluster);
     let from_index = facts.from_index;
-    let site = StagingDirectory::begin(directory, verb).map_err(refused)?;
-    let built = build(&site.new_directory(), Plan { facts, node_id }, fill);
+    let staging = StagingDirectory::begin(directory, operation).map_err(directory_error)?;
+    let built = build(&staging.new_directory(), Plan { facts, node_id }, fill);
     let Built { index, state_hash, rows } = match built {
         Ok(built) => built,
         Err(error) => {
-            site.abandon();
+            staging.abandon();
             return Err(SnapshotError::of_build(error));
         }
     };
@@ -139,7 +139,7 @@ pub(super) fn make(
         ),
     });
     let retired = retire.as_ref().map(|retire| directory.root().join(&retire.folder));
-    site.switch(retire).map_err(|error| SnapshotError::Failed(error.to_string()))?;
+    staging.switch(retire).map_err(|error| SnapshotError::Failed(error.to_string()))?;
     let node_id = NodeId(node_id);
     Ok(NewCluster {
         cluster_id,
@@ -162,7 +162,7 @@ fn free_name(folder: &Path, wanted: &str) -> String {
 }
 
 /// Generates a random cluster ID.
-pub(super) fn mint() -> Result<[u8; 16], SnapshotError> {
+pub(super) fn generate_cluster_id() -> Result<[u8; 16], SnapshotError> {
     let mut id = [0; 16];
     getrandom::fill(&mut id).map_err(|error| SnapshotError::Failed(error.to_string()))?;
     Ok(id)

@@ -21,14 +21,14 @@ impl Exit {
     }
 
     /// Shuts this node down because another process is running with the same ID.
-    pub(super) fn note_duplicate(&self, reason: String) {
+    pub(super) fn handle_duplicate(&self, reason: String) {
         self.0.send_replace(Some(Departure::Duplicate(reason)));
     }
 
     /// Handles this node's removal if a member's error status reports it.
     ///
     /// Returns whether the status reported that this node was removed.
-    pub(crate) async fn note_removal(&self, core: &Core, status: &Status) -> bool {
+    pub(crate) async fn handle_removal(&self, core: &Core, status: &Status) -> bool {
         let removed = admission::removed_node(status) == Some(core.node_id().0);
         if removed {
             self.leave(core).await;

@@ -24,10 +24,10 @@ use super::core::Core;
 /// dropped.
 const LOST_MAX: usize = 4;
 /// Each follower waits this much longer than the one before it.
-const TURN: Duration = Duration::from_millis(30);
+const STAGGER: Duration = Duration::from_millis(30);
 /// Delay between attempts. The other followers' leases expire slightly earlier or later than this
 /// node's.
-const RETRY_PAUSE: Duration = Duration::from_millis(25);
+const RETRY_DELAY: Duration = Duration::from_millis(25);
 /// Number of lease periods after which the normal election timeout takes over.
 const LEASES_MAX: u32 = 2;
 
@@ -84,20 +84,20 @@ pub(super) async fn run(core: &Core, mut lost: LostLeaders, shutdown: Cancellati
 async fn campaign(core: &Core, leader: u64) {
     let lease = core.timing.election_timeout_max;
     let give_up_at = Instant::now() + lease * LEASES_MAX;
-    let Some(turn) = turn(core, leader) else { return };
+    let Some(turn) = stagger(core, leader) else { return };
     // A leader that this node has never heard from may have just been elected, so its lease starts now.
-    let begun = Instant::now();
-    let mut said = false;
+    let started = Instant::now();
+    let mut logged = false;
     // A node that isn't eligible to lead doesn't campaign.
     while core.health.may_lead() && still_leads(core, leader) && Instant::now() < give_up_at {
-        let heard = core.contact.age().unwrap_or_else(|| begun.elapsed());
-        let left = (lease + turn).saturating_sub(heard);
+        let contact_age = core.contact.age().unwrap_or_else(|| started.elapsed());
+        let left = (lease + turn).saturating_sub(contact_age);
         if !left.is_zero() {
             // The leader may be heard from again in the meantime, since only its append stream has closed.
             tokio::time::sleep(left).await;
             continue;
         }
-        if !std::mem::replace(&mut said, true) {
+        if !std::mem::replace(&mut logged, true) {
             let leader = format!("{leader:016x}");
             tracing::info!(
                 leader,
@@ -107,20 +107,20 @@ async fn campaign(core: &Core, leader: u64) {
         if core.raft.trigger().elect(true).await.is_err() {
             return;
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
 /// How much longer than the first follower this node waits; `None` if it isn't a voter.
-fn turn(core: &Core, leader: u64) -> Option<Duration> {
+fn stagger(core: &Core, leader: u64) -> Option<Duration> {
     let metrics = core.raft.server_metrics();
     let metrics = metrics.borrow_watched();
     let own = core.node_id().0;
     let mut others: Vec<u64> =
         metrics.membership_config.voter_ids().filter(|voter| *voter != leader).collect();
     others.sort_unstable();
-    let place = others.iter().position(|voter| *voter == own)?;
-    Some(TURN * u32::try_from(place).unwrap_or(u32::MAX))
+    let rank = others.iter().position(|voter| *voter == own)?;
+    Some(STAGGER * u32::try_from(rank).unwrap_or(u32::MAX))
 }
 
 fn still_leads(core: &Core, leader: u64) -> bool {

@@ -15,7 +15,7 @@ use crate::transport::token::{TokenKey, proves};
 use crate::wire::versions::versions_from_wire;
 
 /// Timeout for a single request.
-const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Sends requests to nodes that are known only by address.
 #[derive(Clone)]
@@ -47,24 +47,24 @@ impl HandshakeClient {
     pub(crate) async fn identify(&self, address: &str) -> Result<IdentifiedNode, String> {
         let mut challenge = [0; 32];
         getrandom::fill(&mut challenge).map_err(|error| error.to_string())?;
-        let mut client = self.peers.stranger(address)?;
+        let mut client = self.peers.unidentified_client(address)?;
         let call = client.identify(proto::IdentifyRequest {
             token_proof: self.token.identify(&challenge).as_bytes().to_vec().into(),
             challenge: challenge.to_vec().into(),
         });
-        let answer = answer(call).await.map_err(|status| describe(address, &status))?;
-        if !proves(&self.token.identified(&challenge, answer.node_id), &answer.token_proof) {
+        let response = with_timeout(call).await.map_err(|status| describe(address, &status))?;
+        if !proves(&self.token.identified(&challenge, response.node_id), &response.token_proof) {
             return Err(format!("{address}: it doesn't know the cluster token"));
         }
         let incomplete = || format!("{address}: its response is incomplete");
-        let member = answer.member.ok_or_else(incomplete)?;
-        let versions = answer.versions.map(versions_from_wire).ok_or_else(incomplete)?;
-        let members = answer.members.into_iter().map(|member| (member.node_id, member.into()));
+        let member = response.member.ok_or_else(incomplete)?;
+        let versions = response.versions.map(versions_from_wire).ok_or_else(incomplete)?;
+        let members = response.members.into_iter().map(|member| (member.node_id, member.into()));
         Ok(IdentifiedNode {
             address: address.to_owned(),
-            node_id: answer.node_id,
-            boot_id: answer.boot_id,
-            cluster_id: answer.cluster_id.as_ref().try_into().ok(),
+            node_id: response.node_id,
+            boot_id: response.boot_id,
+            cluster_id: response.cluster_id.as_ref().try_into().ok(),
             versions,
             member: member.into(),
             members: members.collect(),
@@ -78,14 +78,14 @@ impl HandshakeClient {
         node_id: u64,
         cluster_id: [u8; 16],
     ) -> Result<[u8; 16], Status> {
-        let mut client = self.peers.stranger(address).map_err(Status::internal)?;
+        let mut client = self.peers.unidentified_client(address).map_err(Status::internal)?;
         let call = client.adopt(proto::AdoptRequest {
             token_proof: self.token.adopt(&cluster_id, node_id).as_bytes().to_vec().into(),
             cluster_id: cluster_id.to_vec().into(),
             node_id,
         });
-        let answer = answer(call).await?;
-        <[u8; 16]>::try_from(answer.cluster_id.as_ref())
+        let response = with_timeout(call).await?;
+        <[u8; 16]>::try_from(response.cluster_id.as_ref())
             .map_err(|_| Status::internal("its response has no cluster ID"))
     }
 
@@ -97,7 +97,7 @@ impl HandshakeClient {
         member: peat_gateway_proto::stored::Member,
         boot_id: u64,
     ) -> Result<proto::MembershipResponse, Status> {
-        let mut client = self.peers.stranger(address).map_err(Status::internal)?;
+        let mut client = self.peers.unidentified_client(address).map_err(Status::internal)?;
         let proof = self.token.join(&cluster_id, member.node_id, &member.peer_address);
         let call = client.join(proto::JoinRequest {
             token_proof: proof.as_bytes().to_vec().into(),
@@ -105,18 +105,18 @@ impl HandshakeClient {
             member: Some(member),
             boot_id,
         });
-        match tokio::time::timeout(ASK_TIMEOUT * 4, call).await {
-            Ok(answer) => answer.map(tonic::Response::into_inner),
+        match tokio::time::timeout(QUERY_TIMEOUT * 4, call).await {
+            Ok(response) => response.map(tonic::Response::into_inner),
             Err(_) => Err(Status::deadline_exceeded("request timed out")),
         }
     }
 }
 
-async fn answer<T>(
+async fn with_timeout<T>(
     call: impl Future<Output = Result<tonic::Response<T>, Status>>,
 ) -> Result<T, Status> {
-    match tokio::time::timeout(ASK_TIMEOUT, call).await {
-        Ok(answer) => answer.map(tonic::Response::into_inner),
+    match tokio::time::timeout(QUERY_TIMEOUT, call).await {
+        Ok(response) => response.map(tonic::Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded("request timed out")),
     }
 }

@@ -78,16 +78,16 @@ pub(crate) async fn run(
             () = shutdown.cancelled() => break,
             consensus_ended = ended => if consensus_ended { break },
             () = claimed => {}
-            () = note_quorums(core), if term.is_some() => {}
+            () = record_quorum_acks(core), if term.is_some() => {}
         }
     }
     leadership.send_replace(Leadership::Follower);
 }
 
 /// Periodically records when a quorum last acknowledged this leader. Never returns.
-async fn note_quorums(core: &Core) {
+async fn record_quorum_acks(core: &Core) {
     loop {
-        core.note_quorum();
+        core.record_quorum_ack();
         tokio::time::sleep(core.timing.heartbeat_interval).await;
     }
 }

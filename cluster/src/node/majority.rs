@@ -15,13 +15,13 @@ use crate::raft::Member;
 
 /// Delay before each check for missing members. If all nodes start together, they have elected a
 /// leader before the first check.
-const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Probes the other members until this node has recovered.
-pub(super) async fn look(core: &Core, readiness: &Readiness, shutdown: CancellationToken) {
-    let looking = async {
+pub(super) async fn run(core: &Core, readiness: &Readiness, shutdown: CancellationToken) {
+    let probing = async {
         loop {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(PROBE_INTERVAL).await;
             if readiness.check().is_ok() {
                 return;
             }
@@ -29,11 +29,11 @@ pub(super) async fn look(core: &Core, readiness: &Readiness, shutdown: Cancellat
                 Some(_) => None,
                 None => missing(core).await,
             };
-            readiness.waits_for(missing);
+            readiness.set_waiting_for(missing);
         }
     };
     // Missing members don't matter to a node that is stopping.
-    shutdown.run_until_cancelled(looking).await;
+    shutdown.run_until_cancelled(probing).await;
 }
 
 /// Probes the other voters. Lists the unreachable ones if the rest don't form a quorum.
@@ -47,19 +47,20 @@ async fn missing(core: &Core) -> Option<String> {
             .filter_map(|voter| Some((voter, metrics.membership_config.get_node(&voter)?.clone())))
             .collect()
     };
-    let asked = others.iter().map(|(node_id, member)| async move {
-        let answered = core.peers.peer(*node_id, &member.peer_address).answers().await;
-        answered.is_err().then_some(member)
+    let probes = others.iter().map(|(node_id, member)| async move {
+        let probe = core.peers.peer(*node_id, &member.peer_address).check_reachable().await;
+        probe.is_err().then_some(member)
     });
-    let silent: Vec<&Member> = join_all(asked).await.into_iter().flatten().collect();
-    describe(&silent, others.len() + 1)
+    let unreachable: Vec<&Member> = join_all(probes).await.into_iter().flatten().collect();
+    describe(&unreachable, others.len() + 1)
 }
 
-fn describe(silent: &[&Member], voters: usize) -> Option<String> {
-    if 2 * (voters - silent.len()) > voters {
+fn describe(unreachable: &[&Member], voters: usize) -> Option<String> {
+    if 2 * (voters - unreachable.len()) > voters {
         return None;
     }
-    let named = silent.iter().map(|member| format!("{} at {}", member.name, member.peer_address));
+    let named =
+        unreachable.iter().map(|member| format!("{} at {}", member.name, member.peer_address));
     Some(format!(
         "this node is waiting for a quorum, and these members are not responding: {}. Start them without \
          waiting for this node to be ready",

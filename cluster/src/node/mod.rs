@@ -12,7 +12,7 @@
 //!
 //! * `start`, `tasks`, `serve`: assemble a node, start its background tasks, and serve other nodes.
 //! * `parts`: owns all state, and lends each subsystem what it needs.
-//! * The subsystems, such as `write`, `read`, `membership`, `founding`, `watching` and `versions`. Each
+//! * The subsystems, such as `write`, `read`, `membership`, `bootstrap`, `watching` and `versions`. Each
 //!   declares its dependencies as parameters or as a struct of references.
 //! * `core`: consensus, store, peers, identity and health.
 
@@ -67,7 +67,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long [`Node::abandon`] waits for Raft to shut down.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often [`Node::failed`] checks that Raft is still running.
-const CONSENSUS_LOOK: Duration = Duration::from_millis(100);
+const CONSENSUS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a stopping node keeps working on forwarded proposals. The forwarding node reports an
 /// unknown outcome for each proposal that has no response by then.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(5);
@@ -116,7 +116,7 @@ impl Node {
             tokio::select! {
                 Ok(()) = storage.changed() => {}
                 Ok(()) = self.bootstrap_failure.changed() => {}
-                () = tokio::time::sleep(CONSENSUS_LOOK) => {}
+                () = tokio::time::sleep(CONSENSUS_POLL_INTERVAL) => {}
                 Ok(()) = departure.changed() => {}
             }
         }

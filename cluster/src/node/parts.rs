@@ -10,7 +10,7 @@ use super::core::{Core, SharedCore};
 use super::departure::Exit;
 use super::handshake::HandshakeClient;
 use super::membership::change::{Members, MembershipState};
-use super::membership::check_counts_for_quorum;
+use super::membership::check_is_voter;
 use super::membership::route::{HasMembers, MembershipRouter};
 use super::peer_query::PeerQueries;
 use super::raise::VersionUpgrader;
@@ -37,13 +37,13 @@ pub(crate) struct Parts {
     /// What this node is waiting for before it is ready.
     pub(super) readiness: Readiness,
     pub(super) known_version: KnownVersion,
-    pub(super) introductions: HandshakeClient,
-    pub(crate) surveys: PeerQueries,
+    pub(super) handshakes: HandshakeClient,
+    pub(crate) peer_queries: PeerQueries,
     /// The other initial members, for an operator-initiated bootstrap; `None` if there are none.
-    pub(super) other_founders: Option<Vec<String>>,
+    pub(super) other_initial_members: Option<Vec<String>>,
     pub(super) membership: MembershipState,
     /// The votes and acks that this node has received from other nodes.
-    pub(super) promises: PeerAcks,
+    pub(super) peer_acks: PeerAcks,
     pub(super) exit: Exit,
 }
 
@@ -56,16 +56,16 @@ impl Parts {
         Proposals { core: &self.core, queues: &self.writes, versions: self.versions() }
     }
 
-    pub(crate) fn raiser(&self) -> VersionUpgrader<'_> {
+    pub(crate) fn upgrader(&self) -> VersionUpgrader<'_> {
         VersionUpgrader { core: &self.core, versions: self.versions(), proposals: self.proposals() }
     }
 
-    pub(crate) fn founder(&self) -> Bootstrapper<'_> {
-        let Self { core, readiness, introductions, exit, other_founders, .. } = self;
+    pub(crate) fn bootstrapper(&self) -> Bootstrapper<'_> {
+        let Self { core, readiness, handshakes, exit, other_initial_members, .. } = self;
         let bootstrap = Bootstrap {
             core,
             readiness,
-            introductions,
+            handshakes,
             versions: self.versions(),
             certificates: self.credentials.certificates.as_deref(),
             config: &self.membership.config,
@@ -74,15 +74,15 @@ impl Parts {
         Bootstrapper {
             core,
             readiness,
-            introductions,
+            handshakes,
             exit,
             bootstrap,
-            other_founders,
+            other_initial_members,
             apply_lag_max,
         }
     }
 
-    pub(crate) fn orders(self: &Arc<Self>) -> MembershipRouter {
+    pub(crate) fn membership_router(self: &Arc<Self>) -> MembershipRouter {
         MembershipRouter(self.clone())
     }
 
@@ -93,7 +93,7 @@ impl Parts {
     /// Checks that this node is ready to serve. The error describes what is missing.
     pub(crate) fn check_readiness(&self) -> Result<(), ReadinessError> {
         check_readiness(&self.core, &self.readiness, self.writes.apply_lag_max)?;
-        check_counts_for_quorum(&self.core, &self.membership.config)
+        check_is_voter(&self.core, &self.membership.config)
     }
 }
 
@@ -108,7 +108,7 @@ impl HasMembers for Parts {
         Members {
             core: &self.core,
             state: &self.membership,
-            introductions: &self.introductions,
+            handshakes: &self.handshakes,
             versions: self.versions(),
             proposals: self.proposals(),
         }

@@ -15,7 +15,7 @@ use crate::blocking::blocking;
 /// Handles [`crate::Handle::survey`] queries about this node.
 pub trait Respondent: Send + Sync {
     /// Returns the response, or `None` for a query that this build doesn't know. May block.
-    fn answer(&self, question: &str) -> Option<String>;
+    fn answer(&self, query: &str) -> Option<String>;
 }
 
 /// One member's response to a survey.
@@ -32,24 +32,24 @@ pub struct MemberAnswer<T = String> {
 /// Queries the members, and responds to queries about this node.
 #[derive(Default)]
 pub(crate) struct PeerQueries {
-    respondent: OnceLock<Weak<dyn Respondent>>,
+    handler: OnceLock<Weak<dyn Respondent>>,
 }
 
 impl PeerQueries {
-    pub(crate) fn respond_with(&self, respondent: &Arc<dyn Respondent>) {
-        self.respondent.get_or_init(|| Arc::downgrade(respondent));
+    pub(crate) fn respond_with(&self, handler: &Arc<dyn Respondent>) {
+        self.handler.get_or_init(|| Arc::downgrade(handler));
     }
 
-    pub(crate) async fn ask_all(
+    pub(crate) async fn query_all(
         &self,
         core: &Core,
-        question: &str,
+        query: &str,
         timeout: Duration,
     ) -> Vec<MemberAnswer> {
         let membership = core.membership();
-        let asked = membership.nodes().map(|(node_id, member)| async move {
-            let asking = self.ask_member(core, *node_id, &member.peer_address, question.to_owned());
-            let answer = match tokio::time::timeout(timeout, asking).await {
+        let queries = membership.nodes().map(|(node_id, member)| async move {
+            let call = self.query_member(core, *node_id, &member.peer_address, query.to_owned());
+            let answer = match tokio::time::timeout(timeout, call).await {
                 Ok(Err(status)) if status.code() == Code::Unimplemented => {
                     Err("the node's build is too old for this; upgrade it".to_owned())
                 }
@@ -58,31 +58,31 @@ impl PeerQueries {
             };
             MemberAnswer { node_id: NodeId(*node_id), name: member.name.clone(), answer }
         });
-        join_all(asked).await
+        join_all(queries).await
     }
 
-    async fn ask_member(
+    async fn query_member(
         &self,
         core: &Core,
         node_id: u64,
         address: &str,
-        question: String,
+        query: String,
     ) -> Result<String, Status> {
         if node_id == core.node_id().0 {
-            return self.respond(question).await;
+            return self.respond(query).await;
         }
         let peer = core.peers.peer(node_id, address);
         let mut client = peer.cluster()?;
-        let request = peer.request(proto::AskLocalRequest { question })?;
+        let request = peer.request(proto::AskLocalRequest { question: query })?;
         Ok(client.ask_local(request).await?.into_inner().answer)
     }
 
     /// Responds to a query about this node.
-    pub(crate) async fn respond(&self, question: String) -> Result<String, Status> {
-        let respondent = self.respondent.get().and_then(Weak::upgrade);
-        let respondent =
-            respondent.ok_or_else(|| Status::unavailable("the node is starting or stopping"))?;
-        blocking(move || respondent.answer(&question))
+    pub(crate) async fn respond(&self, query: String) -> Result<String, Status> {
+        let handler = self.handler.get().and_then(Weak::upgrade);
+        let handler =
+            handler.ok_or_else(|| Status::unavailable("the node is starting or stopping"))?;
+        blocking(move || handler.answer(&query))
             .await
             .map_err(|error| Status::internal(error.to_string()))?
             .ok_or_else(|| Status::unimplemented("unknown query"))

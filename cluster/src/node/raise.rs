@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::core::Core;
 use super::status;
-use super::versions::{ASK_TIMEOUT, Versions, upgrade};
+use super::versions::{QUERY_TIMEOUT, Versions, upgrade};
 use super::write::Proposals;
 use crate::error::{ProposeError, RaiseError};
 use crate::status::{Leadership, Raised, Upgrade};
@@ -29,7 +29,7 @@ use crate::status::{Leadership, Raised, Upgrade};
 /// Timeout for raising the version.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the leader checks whether all members agree to an automatic upgrade.
-const AGREEMENT_PAUSE: Duration = Duration::from_secs(2);
+const AGREEMENT_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Raises the cluster's version.
 pub(crate) struct VersionUpgrader<'a> {
@@ -50,9 +50,9 @@ impl VersionUpgrader<'_> {
             match self.core.leader() {
                 None => Err(RaiseError::Unavailable("no leader is known".to_owned())),
                 Some(leader) if leader == self.core.node_id() => {
-                    self.raise_here(actor, &without).await
+                    self.raise_locally(actor, &without).await
                 }
-                Some(leader) => self.ask_leader(leader.0, actor, &without).await,
+                Some(leader) => self.forward_to_leader(leader.0, actor, &without).await,
             }
         };
         match tokio::time::timeout(timeout, raised).await {
@@ -61,7 +61,7 @@ impl VersionUpgrader<'_> {
         }
     }
 
-    async fn ask_leader(
+    async fn forward_to_leader(
         &self,
         leader: u64,
         actor: Actor,
@@ -88,7 +88,7 @@ impl VersionUpgrader<'_> {
         };
         let call = peer.request(request).map_err(|status| unavailable(&status.message()))?;
         match client.raise_version(call).await {
-            Ok(answer) => raised_from_wire(answer.into_inner()),
+            Ok(response) => raised_from_wire(response.into_inner()),
             Err(status) => Err(RaiseError::Unknown(status.message().to_owned())),
         }
     }
@@ -97,13 +97,13 @@ impl VersionUpgrader<'_> {
     ///
     /// Members in `without` are considered only if they respond. A member that returns with an older build
     /// stops at the entry that raises the version, so it can do no harm.
-    async fn raise_here(&self, actor: Actor, without: &[NodeId]) -> Result<Raised, RaiseError> {
+    async fn raise_locally(&self, actor: Actor, without: &[NodeId]) -> Result<Raised, RaiseError> {
         let leadership = *self.core.leadership.borrow();
         let Leadership::Leader { term, epoch } = leadership else {
             return Err(RaiseError::Unavailable("this node is not the leader yet".to_owned()));
         };
         let from = self.versions.cluster_version();
-        let mut members = status::members(self.core, ASK_TIMEOUT).await;
+        let mut members = status::members(self.core, QUERY_TIMEOUT).await;
         members.retain(|member| member.versions.is_some() || !without.contains(&member.node_id));
         let Some(Upgrade { to, held_back_by, .. }) = upgrade(from, Who::Manual, &members) else {
             let applied_index = self.core.store.view().applied_index();
@@ -122,7 +122,7 @@ impl VersionUpgrader<'_> {
             Err(error) => return Err(RaiseError::Unavailable(error.to_string())),
         };
         match committed.outcome {
-            Outcome::Refused(refusal) => Err(RaiseError::Unavailable(refusal.detail)),
+            Outcome::Refused(rejection) => Err(RaiseError::Unavailable(rejection.detail)),
             _ => {
                 tracing::info!(from, to, "raised the cluster's version");
                 Ok(Raised { from, to, applied_index: committed.applied_index })
@@ -135,53 +135,56 @@ impl VersionUpgrader<'_> {
         if self.versions.cluster_version() >= VERSION {
             return;
         }
-        let upgrade = self.versions.upgrade(&status::members(self.core, ASK_TIMEOUT).await);
+        let upgrade = self.versions.upgrade(&status::members(self.core, QUERY_TIMEOUT).await);
         let Some(Upgrade { automatic_in: Some(Duration::ZERO), .. }) = upgrade else {
             return;
         };
         let principal = format!("node:{}", self.core.node_id());
         let actor =
             Actor { principal, source: String::new(), request_id: String::new(), method: None };
-        if let Err(error) = self.raise_here(actor, &[]).await {
+        if let Err(error) = self.raise_locally(actor, &[]).await {
             tracing::warn!(%error, "could not finish the upgrade");
         }
     }
 }
 
 /// Completes upgrades automatically while this node is the leader, until `shutdown`.
-pub(super) async fn raise_when_all_agree(raiser: VersionUpgrader<'_>, shutdown: CancellationToken) {
-    let mut leadership = raiser.core.leadership.clone();
+pub(super) async fn raise_when_all_agree(
+    upgrader: VersionUpgrader<'_>,
+    shutdown: CancellationToken,
+) {
+    let mut leadership = upgrader.core.leadership.clone();
     loop {
         let leads = matches!(*leadership.borrow_and_update(), Leadership::Leader { .. });
         if leads {
-            raiser.raise_if_all_agree().await;
+            upgrader.raise_if_all_agree().await;
         }
         tokio::select! {
             () = shutdown.cancelled() => return,
             changed = leadership.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(AGREEMENT_PAUSE), if leads => {}
+            () = tokio::time::sleep(AGREEMENT_POLL_INTERVAL), if leads => {}
         }
     }
 }
 
 /// Handles another node's request to raise the version. The request is never forwarded again.
-pub(crate) async fn answer_raise(
-    raiser: VersionUpgrader<'_>,
-    asked: proto::RaiseVersionRequest,
+pub(crate) async fn handle_raise_request(
+    upgrader: VersionUpgrader<'_>,
+    request: proto::RaiseVersionRequest,
 ) -> proto::RaiseVersionResponse {
     use proto::raise_version_response::Result as Wire;
-    let leader = raiser.core.leader();
-    let result = if leader != Some(raiser.core.node_id()) {
+    let leader = upgrader.core.leader();
+    let result = if leader != Some(upgrader.core.node_id()) {
         Wire::NotLeader(proto::NotLeader { leader: leader.map_or(0, |leader| leader.0) })
     } else {
         let actor = Actor {
-            principal: asked.principal,
-            source: asked.source,
-            request_id: asked.request_id,
-            method: asked.method,
+            principal: request.principal,
+            source: request.source,
+            request_id: request.request_id,
+            method: request.method,
         };
-        let without: Vec<NodeId> = asked.without.into_iter().map(NodeId).collect();
-        match raiser.raise_here(actor, &without).await {
+        let without: Vec<NodeId> = request.without.into_iter().map(NodeId).collect();
+        match upgrader.raise_locally(actor, &without).await {
             Ok(raised) => Wire::Raised(proto::VersionRaised {
                 from: raised.from.into(),
                 to: raised.to.into(),
@@ -195,10 +198,10 @@ pub(crate) async fn answer_raise(
     proto::RaiseVersionResponse { result: Some(result) }
 }
 
-fn raised_from_wire(answer: proto::RaiseVersionResponse) -> Result<Raised, RaiseError> {
+fn raised_from_wire(response: proto::RaiseVersionResponse) -> Result<Raised, RaiseError> {
     use proto::raise_version_response::Result as Wire;
     let number = |wide: u32| u16::try_from(wide).unwrap_or(u16::MAX);
-    match answer.result {
+    match response.result {
         Some(Wire::Raised(raised)) => Ok(Raised {
             from: number(raised.from),
             to: number(raised.to),

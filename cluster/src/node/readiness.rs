@@ -37,7 +37,7 @@ impl Readiness {
     ///
     /// Has no effect once the node has recovered. The log may arrive while this node's join request is still in
     /// flight, in which case that round finishes after the recovery.
-    pub(crate) fn waits_for(&self, missing: Option<String>) {
+    pub(crate) fn set_waiting_for(&self, missing: Option<String>) {
         let mut stage = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !matches!(*stage, Stage::Recovered) {
             *stage = missing.map_or(Stage::Applying, Stage::Waiting);
@@ -61,13 +61,13 @@ impl Readiness {
     }
 }
 
-/// Whether the known commit index covers the log that the node started with, whose last index was `had`.
+/// Whether the known commit index covers the log that the node started with, up to `startup_index`.
 ///
-/// `last` is the current last index, and is below `had` if another leader replaced uncommitted
+/// `last` is the current last index, and is below `startup_index` if another leader replaced uncommitted
 /// entries. Comparing with `last` alone doesn't work: under steady writes, a follower always has entries
 /// that it doesn't know to be committed.
-pub(crate) fn covers(committed: Option<u64>, had: u64, last: Option<u64>) -> bool {
-    committed.is_some_and(|committed| committed >= had.min(last.unwrap_or_default()))
+pub(crate) fn covers(committed: Option<u64>, startup_index: u64, last: Option<u64>) -> bool {
+    committed.is_some_and(|committed| committed >= startup_index.min(last.unwrap_or_default()))
 }
 
 /// Checks that this node is healthy, has recovered, is in contact with a leader and isn't lagging. The error
@@ -99,19 +99,19 @@ pub(super) fn check_readiness(
 pub(super) async fn watch_recovery(
     core: &Core,
     readiness: &Readiness,
-    had: u64,
+    startup_index: u64,
     shutdown: CancellationToken,
 ) {
     let recovery = async {
         let wait = core.raft.wait(None);
-        let heard = wait.metrics(
+        let covered = wait.metrics(
             |metrics| {
                 let committed = metrics.cluster_committed.map(|id| id.index);
-                covers(committed, had, metrics.last_log_index)
+                covers(committed, startup_index, metrics.last_log_index)
             },
             "the commit index covers the log that existed at startup",
         );
-        let committed = heard.await?.cluster_committed.map(|id| id.index);
+        let committed = covered.await?.cluster_committed.map(|id| id.index);
         wait.applied_index_at_least(committed, "committed entries are applied").await
     };
     tokio::select! {
@@ -130,16 +130,16 @@ mod tests {
     fn late_bootstrap_round_does_not_undo_recovery() {
         let readiness = Readiness::default();
         assert_eq!(readiness.check(), Err(ReadinessError::Recovering));
-        readiness.waits_for(Some("a member".to_owned()));
+        readiness.set_waiting_for(Some("a member".to_owned()));
         assert_eq!(
             readiness.check(),
             Err(ReadinessError::Bootstrapping { waiting_for: "a member".to_owned() })
         );
         // The leader has added this node and sent the log before its response arrives.
         readiness.recovered();
-        readiness.waits_for(Some("the log from the leader".to_owned()));
+        readiness.set_waiting_for(Some("the log from the leader".to_owned()));
         assert_eq!(readiness.check(), Ok(()));
-        readiness.waits_for(None);
+        readiness.set_waiting_for(None);
         assert_eq!(readiness.check(), Ok(()));
     }
 

@@ -46,7 +46,7 @@ use crate::transport::tls::PeerCertificates;
 use crate::transport::token::TokenKey;
 
 /// The readiness message of a node that is waiting for an operator.
-const WAITS: &str = "this node is waiting for an operator: run peat-gateway cluster init or cluster join here, or \
+const WAITING_FOR_OPERATOR: &str = "this node is waiting for an operator: run peat-gateway cluster init or cluster join here, or \
                      peat-gateway cluster add on a member";
 /// How long a snapshot transfer may make no progress.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -72,13 +72,13 @@ impl Node {
     /// # Errors
     /// See [`StartError`]. Each message explains what to do.
     pub async fn start(config: ClusterConfig) -> Result<Node, StartError> {
-        let founding = BootstrapMode::of(&config);
+        let bootstrap_mode = BootstrapMode::of(&config);
         let raft_config = raft_config(&config.timing)?;
         let data_dir = config.data_dir.clone();
         let is_orchestrated = config.membership.orchestrator.is_some();
         let open = move || {
             if is_orchestrated {
-                removed::put_aside(&data_dir)?;
+                removed::move_aside(&data_dir)?;
             }
             Store::open(&data_dir)
         };
@@ -91,10 +91,14 @@ impl Node {
             "opened the data directory"
         );
         let store = opened.store;
-        let had = store.last_log_index();
+        let startup_index = store.last_log_index();
         // A node that has a log reads the membership from it. The configured list of initial peers
         // may be outdated.
-        let founding = if had > 0 { BootstrapMode::of(&without_list(&config))? } else { founding? };
+        let bootstrap_mode = if startup_index > 0 {
+            BootstrapMode::of(&without_initial_peers(&config))?
+        } else {
+            bootstrap_mode?
+        };
         let member = Member {
             peer_address: config.peer_address.clone(),
             http_address: config.http_address.clone(),
@@ -120,8 +124,8 @@ impl Node {
         let identity = Arc::new(Identity::new(known.node_id, known.cluster_id));
         let peers = Arc::new(Peers::new(identity.clone(), certificates.clone()));
         let network = Network::new(peers.clone());
-        let told = network.told();
-        let promises = network.promises();
+        let sent_commit = network.sent_commit();
+        let peer_acks = network.peer_acks();
         let disk = ConfirmedDisk::default();
         let raft = Raft::build(known.node_id, raft_config, network, store.log(), store.machine())
             .await
@@ -131,27 +135,27 @@ impl Node {
         let clocks = Arc::new(Clocks::new());
         let (leadership_sender, leadership) = watch::channel(Leadership::Follower);
         let finder = LeaderFinder { raft: raft.clone(), peers: peers.clone() };
-        let standing = LeaderState {
+        let leader_state = LeaderState {
             node_id: known.node_id,
             raft: raft.clone(),
             store: store.clone(),
             peers: peers.clone(),
             leadership: leadership.clone(),
-            told,
+            sent_commit,
         };
         let parts = Arc::new(Parts {
-            reads: ReadRounds::start(standing, finder),
+            reads: ReadRounds::start(leader_state, finder),
             writes: WriteQueues::open(&raft, &clocks, config.writes, &shutdown),
             checks: Default::default(),
             forwarded: ProposalStreams::default(),
             credentials: Credentials { certificates, token: token.clone() },
             readiness: Readiness::default(),
             known_version: KnownVersion::new(),
-            introductions: HandshakeClient { peers: peers.clone(), token: token.clone() },
-            other_founders: others_of(&config),
+            handshakes: HandshakeClient { peers: peers.clone(), token: token.clone() },
+            other_initial_members: other_initial_peers(&config),
             membership: MembershipState::new(config.membership.clone()),
-            surveys: PeerQueries::default(),
-            promises,
+            peer_queries: PeerQueries::default(),
+            peer_acks,
             exit: Exit::default(),
             core: Core {
                 contact: Arc::new(LeaderContact::new()),
@@ -173,7 +177,7 @@ impl Node {
         let (lost_leader, lost_leaders) = LostLeader::channel();
         let listener = listener.map(|listener| serve(&parts, lost_leader, listener, &shutdown));
         // The node campaigns once its disk is confirmed.
-        parts.core.mind_campaigns();
+        parts.core.update_election_eligibility();
         parts.core.raft.run();
         // After this point, a failure drops the node, which cancels the tasks started so far.
         let (failure, bootstrap_failure) = watch::channel(None);
@@ -182,32 +186,36 @@ impl Node {
         let initialized = parts.core.raft.is_initialized().await;
         let initialized = initialized.map_err(|error| StartError::Consensus(error.to_string()))?;
         let tasks = Tasks { parts: &parts, shutdown: &shutdown };
-        match founding {
-            BootstrapMode::Alone => initial_members::alone(&parts.core).await?,
+        match bootstrap_mode {
+            BootstrapMode::SingleNode => {
+                initial_members::bootstrap_single_node(&parts.core).await?
+            }
             _ if initialized => {}
-            BootstrapMode::Wait => parts.readiness.waits_for(Some(WAITS.to_owned())),
-            founding => tasks.found(founding, failure),
+            BootstrapMode::Wait => {
+                parts.readiness.set_waiting_for(Some(WAITING_FOR_OPERATOR.to_owned()))
+            }
+            bootstrap_mode => tasks.bootstrap(bootstrap_mode, failure),
         }
         tasks.confirm_disk(initialized).await?;
         if initialized {
-            tasks.look_for_majority();
+            tasks.probe_quorum();
         }
         tasks.follow_leadership(lost_leaders, leadership_sender);
         tasks.follow_versions();
         tasks.follow_members();
         tasks.watch_health();
-        tasks.watch_recovery(had);
+        tasks.watch_recovery(startup_index);
         Ok(node)
     }
 }
 
 /// Returns the configuration without its list of initial members.
-fn without_list(config: &ClusterConfig) -> ClusterConfig {
+fn without_initial_peers(config: &ClusterConfig) -> ClusterConfig {
     ClusterConfig { initial_peers: Vec::new(), ..config.clone() }
 }
 
 /// Returns the other initial members listed in the configuration.
-fn others_of(config: &ClusterConfig) -> Option<Vec<String>> {
+fn other_initial_peers(config: &ClusterConfig) -> Option<Vec<String>> {
     let others = config.initial_peers.iter().filter(|address| **address != config.peer_address);
     let others: Vec<String> = others.cloned().collect();
     (!others.is_empty()).then_some(others)

@@ -61,21 +61,21 @@ pub(crate) fn local_status(core: &Core) -> NodeStatus {
 pub(crate) async fn members(core: &Core, timeout: Duration) -> Vec<NodeStatus> {
     let membership = core.membership();
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
-    let asked = membership.nodes().map(|(node_id, member)| async move {
+    let queries = membership.nodes().map(|(node_id, member)| async move {
         if *node_id == core.identity.node_id() {
             let mut own = proto::StatusResponse::default();
-            tell_membership(core, &mut own);
+            add_membership(core, &mut own);
             return (local_status(core), own.replication);
         }
         let peer = core.peers.peer(*node_id, &member.peer_address);
-        let answer = tokio::time::timeout(timeout, ask(&peer)).await;
-        let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
-        status(*node_id, member, answer)
+        let response = tokio::time::timeout(timeout, query(&peer)).await;
+        let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
+        status(*node_id, member, response)
     });
-    let (mut nodes, told): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
+    let (mut nodes, reports): (Vec<_>, Vec<_>) = join_all(queries).await.into_iter().unzip();
     let leader = nodes.iter().position(|node| node.role == Role::Leader);
     let end = leader.map_or(0, |leader| nodes[leader].last_log_index);
-    let replication = leader.map(|leader| &told[leader]);
+    let replication = leader.map(|leader| &reports[leader]);
     for node in &mut nodes {
         node.voter = voters.contains(&node.node_id.0);
         if node.role == Role::Leader {
@@ -92,7 +92,7 @@ pub(crate) async fn members(core: &Core, timeout: Duration) -> Vec<NodeStatus> {
 }
 
 /// Adds the membership to this node's status and, on a leader, the state of the other members.
-pub(crate) fn tell_membership(core: &Core, status: &mut proto::StatusResponse) {
+pub(crate) fn add_membership(core: &Core, status: &mut proto::StatusResponse) {
     let metrics = core.raft.metrics().borrow_watched().clone();
     let membership = &metrics.membership_config;
     status.membership_index = membership.log_id().as_ref().map_or(0, |id| id.index);
@@ -125,7 +125,7 @@ pub(crate) fn own_versions(core: &Core) -> NodeVersions {
 }
 
 /// Queries a node for its status.
-pub(super) async fn ask(peer: &Peer) -> Result<proto::StatusResponse, Status> {
+pub(super) async fn query(peer: &Peer) -> Result<proto::StatusResponse, Status> {
     let mut client = peer.cluster()?;
     let call = peer.request(proto::StatusRequest {})?;
     client.status(call).await.map(Response::into_inner)
@@ -135,37 +135,38 @@ pub(super) async fn ask(peer: &Peer) -> Result<proto::StatusResponse, Status> {
 fn status(
     node_id: u64,
     member: &Member,
-    answer: Result<proto::StatusResponse, Status>,
+    response: Result<proto::StatusResponse, Status>,
 ) -> (NodeStatus, Vec<proto::Replication>) {
-    let reachable = answer.is_ok();
-    let versions = answer.as_ref().ok().and_then(|answer| answer.versions).map(versions_from_wire);
-    let problem = answer.as_ref().err().map(|status| problem(node_id, member, status));
-    let answer = answer.unwrap_or_default();
+    let reachable = response.is_ok();
+    let versions =
+        response.as_ref().ok().and_then(|response| response.versions).map(versions_from_wire);
+    let problem = response.as_ref().err().map(|status| problem(node_id, member, status));
+    let response = response.unwrap_or_default();
     let status = NodeStatus {
         node_id: NodeId(node_id),
         name: member.name.clone(),
         http_address: member.http_address.clone(),
         peer_address: member.peer_address.clone(),
-        role: role(&answer.role),
+        role: role(&response.role),
         voter: false,
         reachable,
-        term: answer.term,
-        applied_index: answer.applied_index,
-        last_log_index: answer.last_log_index,
+        term: response.term,
+        applied_index: response.applied_index,
+        last_log_index: response.last_log_index,
         matched_index: None,
         lag: None,
         last_contact_ms: None,
-        state_hash: <[u8; 32]>::try_from(answer.state_hash.as_ref()).ok().map(Hash32),
-        build_version: answer.build_version,
+        state_hash: <[u8; 32]>::try_from(response.state_hash.as_ref()).ok().map(Hash32),
+        build_version: response.build_version,
         versions,
         problem,
-        alarms: answer
+        alarms: response
             .alarms
             .into_iter()
             .map(|a| Alarm { code: a.code, detail: a.detail })
             .collect(),
     };
-    (status, answer.replication)
+    (status, response.replication)
 }
 
 /// Explains why a member didn't respond, or responded as a different node, and what to do.

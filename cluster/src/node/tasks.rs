@@ -30,9 +30,13 @@ pub(super) struct Tasks<'a> {
 
 impl Tasks<'_> {
     /// Starts bootstrapping or joining a cluster.
-    pub(super) fn found(&self, founding: BootstrapMode, failure: watch::Sender<Option<String>>) {
+    pub(super) fn bootstrap(
+        &self,
+        bootstrap_mode: BootstrapMode,
+        failure: watch::Sender<Option<String>>,
+    ) {
         self.spawn(|parts, shutdown| async move {
-            bootstrap::run(founding, parts.founder(), failure, shutdown).await;
+            bootstrap::run(bootstrap_mode, parts.bootstrapper(), failure, shutdown).await;
         });
     }
 
@@ -44,12 +48,12 @@ impl Tasks<'_> {
     pub(super) async fn confirm_disk(&self, initialized: bool) -> Result<(), StartError> {
         let parts = self.parts;
         let store = parts.core.store.clone();
-        let (file, found) = blocking(move || store.promises())
+        let (file, found) = blocking(move || store.peer_acks())
             .await
             .map_err(|error| StartError::Consensus(error.to_string()))??;
-        parts.promises.load(found.promises);
+        parts.peer_acks.load(found.acks);
         self.spawn(|parts, shutdown| async move {
-            confirmation::write(&parts.core.disk, &parts.promises, file, shutdown).await;
+            confirmation::write(&parts.core.disk, &parts.peer_acks, file, shutdown).await;
         });
         if initialized {
             let is_copy = found.is_copy;
@@ -57,19 +61,19 @@ impl Tasks<'_> {
                 let core = &parts.shared_core();
                 let confirmation =
                     Confirmation { core, readiness: &parts.readiness, exit: &parts.exit };
-                shutdown.run_until_cancelled(confirmation.ask(is_copy)).await;
+                shutdown.run_until_cancelled(confirmation.run(is_copy)).await;
             });
         } else {
             parts.core.disk.set(DiskConfirmation::Confirmed);
-            parts.core.mind_campaigns();
+            parts.core.update_election_eligibility();
         }
         Ok(())
     }
 
     /// Starts probing the members that a restarted node is waiting for.
-    pub(super) fn look_for_majority(&self) {
+    pub(super) fn probe_quorum(&self) {
         self.spawn(|parts, shutdown| async move {
-            majority::look(&parts.core, &parts.readiness, shutdown).await;
+            majority::run(&parts.core, &parts.readiness, shutdown).await;
         });
     }
 
@@ -86,10 +90,10 @@ impl Tasks<'_> {
     /// Starts the tasks that persist the cluster version and complete upgrades.
     pub(super) fn follow_versions(&self) {
         self.spawn(|parts, shutdown| async move {
-            versions::keep_marked(parts.versions(), shutdown).await;
+            versions::persist_cluster_version(parts.versions(), shutdown).await;
         });
         self.spawn(|parts, shutdown| async move {
-            raise::raise_when_all_agree(parts.raiser(), shutdown).await;
+            raise::raise_when_all_agree(parts.upgrader(), shutdown).await;
         });
     }
 
@@ -102,8 +106,11 @@ impl Tasks<'_> {
             reconcile::run(parts.members(), shutdown).await;
         });
         self.spawn(|parts, shutdown| async move {
-            let announcer =
-                Announcer { core: &parts.core, orders: parts.orders(), exit: &parts.exit };
+            let announcer = Announcer {
+                core: &parts.core,
+                membership_router: parts.membership_router(),
+                exit: &parts.exit,
+            };
             announce::run(announcer, shutdown).await;
         });
     }
@@ -138,10 +145,10 @@ impl Tasks<'_> {
         });
     }
 
-    /// Starts waiting until the log that existed at startup, whose last index was `had`, is applied.
-    pub(super) fn watch_recovery(&self, had: u64) {
+    /// Starts waiting until the log that existed at startup, whose last index was `startup_index`, is applied.
+    pub(super) fn watch_recovery(&self, startup_index: u64) {
         self.spawn(|parts, shutdown| async move {
-            watch_recovery(&parts.core, &parts.readiness, had, shutdown).await;
+            watch_recovery(&parts.core, &parts.readiness, startup_index, shutdown).await;
         });
     }
 

@@ -65,9 +65,9 @@ pub(crate) async fn transfer_leadership(
             .map(|(node, _)| node)
             .ok_or(TransferError::NoOther)?,
     };
-    core.note_quorum();
-    let handed = core.raft.trigger().transfer_leader(target).await;
-    handed.map_err(|_| TransferError::Ended)?;
+    core.record_quorum_ack();
+    let triggered = core.raft.trigger().transfer_leader(target).await;
+    triggered.map_err(|_| TransferError::Ended)?;
     let others_lead = |metrics: &openraft::RaftMetrics<TypeConfig>| {
         metrics.current_leader.is_some_and(|leader| leader != own)
     };
@@ -87,7 +87,7 @@ pub(super) async fn stop_leading(core: SharedCore) {
         Err(TransferError::NotLeader | TransferError::NoOther) => {}
         // With a stalled disk, this node can't persist the new leader's term, so even a successful
         // transfer times out here.
-        Err(error) if core.health.unfit().is_some() => {
+        Err(error) if core.health.unhealthy_reason().is_some() => {
             tracing::warn!(%error, "leadership transfer may have failed; stopping heartbeats to force an election");
             core.raft.runtime_config().heartbeat(false);
         }

@@ -24,12 +24,12 @@ use crate::request::Consistency;
 use crate::status::{NodeStatus, NodeVersions, Role, Upgrade};
 
 /// Timeout for members to report their supported versions.
-pub(super) const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the linearizable read that confirms the cluster version before a command is
 /// rejected as too new.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum interval between checks of the state for a new version. Applying entries doesn't wait for it.
-const MARK_PAUSE: Duration = Duration::from_millis(200);
+const MARK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The highest cluster version that this node has seen.
 pub(crate) struct KnownVersion {
@@ -78,7 +78,7 @@ impl Versions<'_> {
     ///
     /// # Errors
     /// A message that states whether the node needs a newer or an older build.
-    pub(crate) fn admits_version(&self, versions: NodeVersions) -> Result<(), String> {
+    pub(crate) fn check_member_version(&self, versions: NodeVersions) -> Result<(), String> {
         let version = self.cluster_version();
         if (versions.min..=versions.max).contains(&version) {
             return Ok(());
@@ -105,7 +105,7 @@ impl Versions<'_> {
             return Ok(());
         }
         let version = self.cluster_version();
-        let members = status::members(self.core, ASK_TIMEOUT).await;
+        let members = status::members(self.core, QUERY_TIMEOUT).await;
         let blockers = blockers(needed, &members);
         let held_back = match blockers.is_empty() {
             true => "every member supports it; finish the upgrade with `peat-gateway cluster \
@@ -155,7 +155,7 @@ impl Versions<'_> {
 }
 
 /// Keeps the version in the data directory equal to the cluster's version, until `shutdown`.
-pub(super) async fn keep_marked(versions: Versions<'_>, shutdown: CancellationToken) {
+pub(super) async fn persist_cluster_version(versions: Versions<'_>, shutdown: CancellationToken) {
     let mut changes = versions.core.store.changes();
     let mut marked = FIRST_VERSION;
     loop {
@@ -175,7 +175,7 @@ pub(super) async fn keep_marked(versions: Versions<'_>, shutdown: CancellationTo
         }
         tokio::select! {
             () = shutdown.cancelled() => return,
-            () = tokio::time::sleep(MARK_PAUSE) => {}
+            () = tokio::time::sleep(MARK_INTERVAL) => {}
         }
         if marked >= VERSION {
             return;

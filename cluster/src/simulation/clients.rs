@@ -44,26 +44,30 @@ pub(super) fn registers(view: &View, count: usize) -> Vec<Option<String>> {
 pub(super) fn begin(
     host: &Shared,
     registers_count: usize,
-    ask: ClientRequest,
+    request: ClientRequest,
     history: &Rc<RefCell<History>>,
 ) -> Number {
-    let place = host.borrow().place;
-    let number = history.borrow_mut().begin(place, ask.clone());
+    let host_index = host.borrow().host_index;
+    let number = history.borrow_mut().begin(host_index, request.clone());
     let host = host.borrow();
     let Some(running) = &host.running else {
-        history.borrow_mut().end(number, ClientResponse::Nothing("no node is running".to_owned()));
+        history.borrow_mut().end(number, ClientResponse::NoEffect("no node is running".to_owned()));
         return number;
     };
     let (handle, history) = (running.handle.clone(), history.clone());
     host.run(async move {
-        let answer = ask_node(&handle, registers_count, ask).await;
-        history.borrow_mut().end(number, answer);
+        let response = send_request(&handle, registers_count, request).await;
+        history.borrow_mut().end(number, response);
     });
     number
 }
 
-async fn ask_node(handle: &Handle, registers_count: usize, ask: ClientRequest) -> ClientResponse {
-    let consistency = match ask {
+async fn send_request(
+    handle: &Handle,
+    registers_count: usize,
+    request: ClientRequest,
+) -> ClientResponse {
+    let consistency = match request {
         ClientRequest::Write { register, value, retries } => {
             return propose(handle, &write(register, &value, retries), retries).await;
         }
@@ -77,7 +81,7 @@ async fn ask_node(handle: &Handle, registers_count: usize, ask: ClientRequest) -
             applied: view.applied_index(),
             values: registers(&view, registers_count),
         },
-        Err(error) => ClientResponse::NoRead(error.to_string()),
+        Err(error) => ClientResponse::ReadFailed(error.to_string()),
     }
 }
 
@@ -87,7 +91,7 @@ async fn propose(handle: &Handle, envelope: &Envelope, retries: bool) -> ClientR
         match handle.propose(envelope, TIMEOUT).await {
             Ok(committed) => {
                 return match committed.outcome {
-                    Outcome::Refused(refusal) => ClientResponse::Refused(refusal.code),
+                    Outcome::Refused(rejection) => ClientResponse::Rejected(rejection.code),
                     _ => ClientResponse::Written {
                         index: committed.index,
                         applied_index: committed.applied_index,
@@ -95,7 +99,7 @@ async fn propose(handle: &Handle, envelope: &Envelope, retries: bool) -> ClientR
                 };
             }
             Err(ProposeError::Unknown(reason)) => unknown = Some(reason),
-            Err(error) if unknown.is_none() => return ClientResponse::Nothing(error.to_string()),
+            Err(error) if unknown.is_none() => return ClientResponse::NoEffect(error.to_string()),
             Err(_) => {}
         }
     }

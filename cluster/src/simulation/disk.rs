@@ -23,7 +23,7 @@ use crate::store::tests::inspect::{self, Database};
 
 tokio::task_local! {
     /// The index of the host that the task runs on.
-    pub(super) static PLACE: usize;
+    pub(super) static HOST_INDEX: usize;
 }
 
 /// Number of bytes that a disk writes atomically.
@@ -45,7 +45,7 @@ struct Disk {
 }
 
 /// Creates the disks of all hosts.
-pub(super) fn make(count: usize, random: &mut Random) {
+pub(super) fn create(count: usize, random: &mut Random) {
     DISKS.with_borrow_mut(|disks| {
         disks.clear();
         disks.extend(
@@ -55,14 +55,14 @@ pub(super) fn make(count: usize, random: &mut Random) {
 }
 
 /// Sets a host's maximum sync latency to `ms_max`.
-pub(super) fn set_speed(place: usize, ms_max: u64) {
-    DISKS.with_borrow_mut(|disks| disks[place].sync_ms_max = ms_max);
+pub(super) fn set_speed(host_index: usize, ms_max: u64) {
+    DISKS.with_borrow_mut(|disks| disks[host_index].sync_ms_max = ms_max);
 }
 
 /// How long the next sync takes.
-pub(super) fn sync_delay(place: usize) -> Duration {
+pub(super) fn sync_delay(host_index: usize) -> Duration {
     DISKS.with_borrow_mut(|disks| {
-        let disk = &mut disks[place];
+        let disk = &mut disks[host_index];
         Duration::from_millis(disk.random.of(0..disk.sync_ms_max + 1))
     })
 }
@@ -113,9 +113,9 @@ pub(super) fn durable(data_dir: &Path) -> Option<LogId> {
 
 /// Copies a host's data directory as a crash would leave it. RocksDB keeps running in the old directory,
 /// which is never read again.
-pub(super) fn copy_after_crash(place: usize, from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn copy_after_crash(host_index: usize, from: &Path, to: &Path) -> io::Result<()> {
     DISKS.with_borrow_mut(|disks| {
-        let random = &mut disks[place].random;
+        let random = &mut disks[host_index].random;
         let has_power = random.chance(30);
         copy(random, has_power, from, to)
     })?;
@@ -128,8 +128,8 @@ pub(super) fn copy_after_crash(place: usize, from: &Path, to: &Path) -> io::Resu
 }
 
 /// Copies the whole data directory of a stopped node.
-pub(super) fn copy_whole(place: usize, from: &Path, to: &Path) -> io::Result<()> {
-    DISKS.with_borrow_mut(|disks| copy(&mut disks[place].random, true, from, to))
+pub(super) fn copy_stopped(host_index: usize, from: &Path, to: &Path) -> io::Result<()> {
+    DISKS.with_borrow_mut(|disks| copy(&mut disks[host_index].random, true, from, to))
 }
 
 fn copy(random: &mut Random, has_power: bool, from: &Path, to: &Path) -> io::Result<()> {
@@ -173,16 +173,16 @@ fn copy(random: &mut Random, has_power: bool, from: &Path, to: &Path) -> io::Res
             fs::write(&new, left)?;
         } else if name.ends_with(".sst") || name.ends_with(".snapshot") {
             // Finished files are never written again.
-            unless_gone(fs::hard_link(&old, &new))?;
+            ignore_not_found(fs::hard_link(&old, &new))?;
         } else if !name.starts_with("LOG") && name != "LOCK" {
-            unless_gone(fs::copy(&old, &new).map(drop))?;
+            ignore_not_found(fs::copy(&old, &new).map(drop))?;
         }
     }
     Ok(())
 }
 
 /// Ignores a missing file, because RocksDB's threads delete obsolete files at any time.
-fn unless_gone(copied: io::Result<()>) -> io::Result<()> {
+fn ignore_not_found(copied: io::Result<()>) -> io::Result<()> {
     copied.or_else(|error| match error.kind() {
         io::ErrorKind::NotFound => Ok(()),
         _ => Err(error),

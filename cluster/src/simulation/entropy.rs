@@ -25,7 +25,7 @@ thread_local! {
 }
 
 /// Permanently switches this thread to seeded random numbers and simulated clocks.
-pub(super) fn close(seed: u64) {
+pub(super) fn activate(seed: u64) {
     RANDOM.set(SplitMix64::seed_from_u64(seed));
     ACTIVE.set(true);
 }

@@ -18,79 +18,83 @@ const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Run<'_> {
     /// Injects a fault, and schedules its repair.
-    pub(super) fn inflict(&mut self, fault: Fault) {
-        let place = self.any_place();
-        let other = self.other_place(place);
+    pub(super) fn inject_fault(&mut self, fault: Fault) {
+        let host_index = self.random_host();
+        let other = self.other_host(host_index);
         let duration = self.random.of(50..2_500);
-        let (a, b) = (host::name(place), host::name(other));
+        let (a, b) = (host::name(host_index), host::name(other));
         self.count(&format!("{fault:?}"));
         match fault {
-            Fault::Crash => self.crash(&[place]),
+            Fault::Crash => self.crash(&[host_index]),
             Fault::CrashMany => {
-                let everybody = self.random.chance(40);
-                let mut places: Vec<usize> = (0..self.hosts.len()).collect();
-                places.retain(|_| everybody || self.random.chance(60));
-                self.crash(&places);
+                let all_hosts = self.random.chance(40);
+                let mut host_indexes: Vec<usize> = (0..self.hosts.len()).collect();
+                host_indexes.retain(|_| all_hosts || self.random.chance(60));
+                self.crash(&host_indexes);
             }
-            Fault::Restart => self.stop_in_order(place),
+            Fault::Restart => self.stop_gracefully(host_index),
             Fault::Isolate => {
-                self.note(&format!("isolate node {place} for {duration} ms"));
-                for third in (0..self.hosts.len()).filter(|third| *third != place) {
+                self.record(&format!("isolate node {host_index} for {duration} ms"));
+                for third in (0..self.hosts.len()).filter(|third| *third != host_index) {
                     self.sim.partition(a.as_str(), host::name(third).as_str());
-                    self.schedule(duration, ScheduledEvent::HealLink(place, third));
+                    self.schedule(duration, ScheduledEvent::HealLink(host_index, third));
                 }
             }
             Fault::OneWay => {
-                self.note(&format!("cut node {place} -> node {other} for {duration} ms"));
+                self.record(&format!("cut node {host_index} -> node {other} for {duration} ms"));
                 self.sim.partition_oneway(a.as_str(), b.as_str());
-                self.schedule(duration, ScheduledEvent::HealLink(place, other));
+                self.schedule(duration, ScheduledEvent::HealLink(host_index, other));
             }
             Fault::CutLink => {
-                self.note(&format!("cut node {place} <-> node {other} for {duration} ms"));
+                self.record(&format!("cut node {host_index} <-> node {other} for {duration} ms"));
                 self.sim.partition(a.as_str(), b.as_str());
-                self.schedule(duration, ScheduledEvent::HealLink(place, other));
+                self.schedule(duration, ScheduledEvent::HealLink(host_index, other));
             }
             Fault::Hold => {
-                self.note(&format!("hold node {place} <-> node {other} for {duration} ms"));
+                self.record(&format!("hold node {host_index} <-> node {other} for {duration} ms"));
                 self.sim.hold(a.as_str(), b.as_str());
-                self.schedule(duration, ScheduledEvent::HealLink(place, other));
+                self.schedule(duration, ScheduledEvent::HealLink(host_index, other));
             }
             Fault::SlowLink => {
                 let ms = self.random.of(20..200);
-                self.note(&format!(
-                    "node {place} <-> node {other} takes {ms} ms for {duration} ms"
+                self.record(&format!(
+                    "node {host_index} <-> node {other} takes {ms} ms for {duration} ms"
                 ));
                 self.sim.set_link_latency(a.as_str(), b.as_str(), Duration::from_millis(ms));
-                self.schedule(duration, ScheduledEvent::NormalLink(place, other));
+                self.schedule(duration, ScheduledEvent::NormalLink(host_index, other));
             }
             Fault::Loss => {
                 let percent = self.random.of(1..20);
-                self.note(&format!("node {place} <-> node {other} loses {percent} % for a while"));
+                self.record(&format!(
+                    "node {host_index} <-> node {other} loses {percent} % for a while"
+                ));
                 let rate = percent as f64 / 100.0;
                 self.sim.set_link_fail_rate(a.as_str(), b.as_str(), rate);
-                self.schedule(duration, ScheduledEvent::NormalLink(place, other));
+                self.schedule(duration, ScheduledEvent::NormalLink(host_index, other));
             }
             Fault::SlowDisk => {
                 let ms = self.random.of(20..700);
-                self.note(&format!("the disk of node {place} takes {ms} ms for {duration} ms"));
-                disk::set_speed(place, ms);
-                self.schedule(duration, ScheduledEvent::NormalDisk(place));
+                self.record(&format!(
+                    "the disk of node {host_index} takes {ms} ms for {duration} ms"
+                ));
+                disk::set_speed(host_index, ms);
+                self.schedule(duration, ScheduledEvent::NormalDisk(host_index));
             }
             Fault::ClockJump => {
                 let offset = Duration::from_secs(self.random.of(0..80_000));
-                self.note(&format!("the wall clocks jump to {offset:?} ahead"));
+                self.record(&format!("the wall clocks jump to {offset:?} ahead"));
                 entropy::set_wall_offset(offset);
             }
             Fault::Transfer => self.transfer(),
             Fault::Elect => {
-                self.note(&format!("node {place} campaigns"));
-                self.on_node(place, |handle| async move {
+                self.record(&format!("node {host_index} campaigns"));
+                self.on_node(host_index, |handle| async move {
                     handle.parts.core.raft.trigger().elect(false).await.ok();
                 });
             }
             Fault::Snapshot => {
-                self.note(&format!("node {place} takes a snapshot"));
-                self.on_node(place, |handle| async move {
+                self.record(&format!("node {host_index} takes a snapshot"));
+                self.on_node(host_index, |handle| async move {
                     handle.parts.core.raft.trigger().snapshot().await.ok();
                 });
             }
@@ -98,28 +102,28 @@ impl Run<'_> {
         }
     }
 
-    fn crash(&mut self, places: &[usize]) {
+    fn crash(&mut self, host_indexes: &[usize]) {
         // A machine that loses power doesn't close its connections.
         let silently = self.random.chance(50);
-        for place in places {
-            if !self.is_up(*place) {
+        for host_index in host_indexes {
+            if !self.is_up(*host_index) {
                 continue;
             }
             let down_ms = self.random.of(20..3_000);
-            self.note(&format!("cut the power of node {place} for {down_ms} ms"));
-            self.cut_power(*place, silently);
-            self.schedule(down_ms, ScheduledEvent::Start(*place));
+            self.record(&format!("cut the power of node {host_index} for {down_ms} ms"));
+            self.cut_power(*host_index, silently);
+            self.schedule(down_ms, ScheduledEvent::Start(*host_index));
         }
     }
 
     fn transfer(&mut self) {
         let Some(leader) = self.leader() else { return };
-        let to = self.other_place(leader);
+        let to = self.other_host(leader);
         let to_id = self.seen.nodes[to].node_id;
         if to_id == 0 {
             return;
         }
-        self.note(&format!("transfer leadership from node {leader} to node {to}"));
+        self.record(&format!("transfer leadership from node {leader} to node {to}"));
         self.on_node(leader, move |handle| async move {
             handle.parts.core.raft.trigger().transfer_leader(to_id).await.ok();
         });
@@ -145,9 +149,9 @@ impl Run<'_> {
             }
             _ => MembershipOrder::Transfer { to: Some(node) },
         };
-        let place = self.any_place();
-        self.note(&format!("membership request at node {place}: {order:?}"));
-        self.on_node(place, move |handle| async move {
+        let host_index = self.random_host();
+        self.record(&format!("membership request at node {host_index}: {order:?}"));
+        self.on_node(host_index, move |handle| async move {
             handle.change_members(order, actor(), None, MEMBERSHIP_TIMEOUT).await.ok();
         });
     }
@@ -160,7 +164,7 @@ impl Run<'_> {
         if wanted.len() > 3 && self.random.chance(50) {
             wanted.remove(&self.random.choose(&candidates));
         }
-        self.note(&format!("change voters from {voters:x?} to {wanted:x?}"));
+        self.record(&format!("change voters from {voters:x?} to {wanted:x?}"));
         self.on_node(leader, move |handle| async move {
             let change = handle.parts.core.raft.change_membership(wanted, true);
             tokio::time::timeout(MEMBERSHIP_TIMEOUT, change).await.ok();
@@ -171,6 +175,6 @@ impl Run<'_> {
     /// is the leader.
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = self.seen.running().filter(|node| node.state == Some(ServerState::Leader));
-        leaders.max_by_key(|node| node.term).map(|node| node.place)
+        leaders.max_by_key(|node| node.term).map(|node| node.host_index)
     }
 }

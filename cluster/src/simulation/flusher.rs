@@ -23,11 +23,12 @@ impl SimulatedThread {
     pub(crate) fn start(step: impl FnMut() + Send + 'static) -> Self {
         let step: Arc<Step> = Arc::new(Mutex::new(Box::new(step)));
         let work = Arc::new(Notify::new());
-        let (thread, wakes, place) = (Arc::downgrade(&step), work.clone(), disk::PLACE.get());
+        let (thread, wakes, host_index) =
+            (Arc::downgrade(&step), work.clone(), disk::HOST_INDEX.get());
         tokio::spawn(async move {
             loop {
                 tokio::time::timeout(MARK_INTERVAL, wakes.notified()).await.ok();
-                tokio::time::sleep(disk::sync_delay(place)).await;
+                tokio::time::sleep(disk::sync_delay(host_index)).await;
                 match thread.upgrade() {
                     Some(step) => call(&step),
                     None => return,

@@ -30,31 +30,31 @@ pub(super) enum ClientResponse {
     /// The write was committed at `index`, and later reads may require `applied_index`.
     Written { index: u64, applied_index: u64 },
     /// The state machine rejected the write, so it had no effect.
-    Refused(String),
+    Rejected(String),
     /// The request failed and definitely had no effect.
-    Nothing(String),
+    NoEffect(String),
     /// The request may have had an effect.
     Unknown(String),
     /// The registers at an applied index.
     Registers { applied: u64, values: Vec<Option<String>> },
     /// The read failed, for this reason.
-    NoRead(String),
+    ReadFailed(String),
 }
 
 /// An operation, as the client sees it.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
-    pub(super) place: usize,
-    pub(super) ask: ClientRequest,
+    pub(super) host_index: usize,
+    pub(super) request: ClientRequest,
     /// The highest index that any client had seen when this operation began.
-    pub(super) told_before: u64,
-    pub(super) answer: Option<ClientResponse>,
+    pub(super) seen_index_before: u64,
+    pub(super) response: Option<ClientResponse>,
 }
 
 /// A committed leader task command, with the response that its worker received.
 #[derive(Clone, Debug)]
 pub(super) struct LeaderWork {
-    pub(super) place: usize,
+    pub(super) host_index: usize,
     pub(super) epoch: Epoch,
     pub(super) index: u64,
     /// Whether the state machine accepted the command.
@@ -66,34 +66,35 @@ pub(super) struct LeaderWork {
 pub(super) struct History {
     pub(super) operations: BTreeMap<Number, Operation>,
     /// Operations that completed since the last observation.
-    pub(super) answered: Vec<Number>,
+    pub(super) completed: Vec<Number>,
     pub(super) leader_work: Vec<LeaderWork>,
     /// The highest index that any client has seen.
-    pub(super) told: u64,
+    pub(super) seen_index: u64,
     next: Number,
 }
 
 impl History {
-    pub(super) fn begin(&mut self, place: usize, ask: ClientRequest) -> Number {
+    pub(super) fn begin(&mut self, host_index: usize, request: ClientRequest) -> Number {
         let number = self.next;
         self.next += 1;
-        let operation = Operation { place, ask, told_before: self.told, answer: None };
+        let operation =
+            Operation { host_index, request, seen_index_before: self.seen_index, response: None };
         self.operations.insert(number, operation);
         number
     }
 
-    pub(super) fn end(&mut self, number: Number, answer: ClientResponse) {
-        match (&answer, &self.operations[&number].ask) {
+    pub(super) fn end(&mut self, number: Number, response: ClientResponse) {
+        match (&response, &self.operations[&number].request) {
             (ClientResponse::Written { index, applied_index }, _) => {
-                self.told = self.told.max(*index).max(*applied_index);
+                self.seen_index = self.seen_index.max(*index).max(*applied_index);
             }
             // A stale read proves nothing about the newest index.
             (ClientResponse::Registers { applied, .. }, ClientRequest::Read) => {
-                self.told = self.told.max(*applied)
+                self.seen_index = self.seen_index.max(*applied)
             }
             _ => {}
         }
-        self.operations.entry(number).and_modify(|operation| operation.answer = Some(answer));
-        self.answered.push(number);
+        self.operations.entry(number).and_modify(|operation| operation.response = Some(response));
+        self.completed.push(number);
     }
 }

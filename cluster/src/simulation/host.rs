@@ -26,7 +26,7 @@ pub(super) type Job = Pin<Box<dyn Future<Output = ()>>>;
 
 /// The state of a host, shared between the driver and the host's software.
 pub(super) struct Host {
-    pub(super) place: usize,
+    pub(super) host_index: usize,
     pub(super) name: String,
     pub(super) config: ClusterConfig,
     /// Number of times that the host's node was restarted or replaced.
@@ -39,7 +39,7 @@ pub(super) struct Host {
     /// The host's node was removed from the cluster, and knows it.
     pub(super) left: bool,
     /// The host's disk was rolled back, so invariants can't rely on its node's data.
-    pub(super) is_set_back: bool,
+    pub(super) is_rolled_back: bool,
     pub(super) history: Rc<RefCell<History>>,
 }
 
@@ -54,22 +54,22 @@ pub(super) type Shared = Rc<RefCell<Host>>;
 
 impl Host {
     pub(super) fn new(
-        place: usize,
+        host_index: usize,
         hosts: usize,
         directory: &std::path::Path,
         timing: &Timing,
         history: &Rc<RefCell<History>>,
     ) -> Shared {
-        let address = |place: usize| format!("{}:7000", name(place));
+        let address = |host_index: usize| format!("{}:7000", name(host_index));
         let mut host = Self {
-            place,
-            name: name(place),
+            host_index,
+            name: name(host_index),
             config: ClusterConfig {
                 data_dir: PathBuf::new(),
-                name: name(place),
+                name: name(host_index),
                 peer_bind: Some("localhost:7000".to_owned()),
-                peer_address: address(place),
-                http_address: format!("http://{}:8080/", name(place)),
+                peer_address: address(host_index),
+                http_address: format!("http://{}:8080/", name(host_index)),
                 initial_peers: (0..hosts).map(address).collect(),
                 cluster_token: "token of the simulation".to_owned(),
                 peer_tls: None,
@@ -85,10 +85,10 @@ impl Host {
             failed: None,
             stopped: false,
             left: false,
-            is_set_back: false,
+            is_rolled_back: false,
             history: history.clone(),
         };
-        host.config.data_dir = directory.join(name(place)).join("0");
+        host.config.data_dir = directory.join(name(host_index)).join("0");
         Rc::new(RefCell::new(host))
     }
 
@@ -109,7 +109,7 @@ impl Host {
     /// Gives the host an empty disk, for a new node that requests to join the cluster.
     pub(super) fn replace(&mut self) {
         self.starts += 1;
-        self.is_set_back = false;
+        self.is_rolled_back = false;
         self.config.data_dir.set_file_name(self.starts.to_string());
         let own = self.config.peer_address.clone();
         let peers = std::mem::take(&mut self.config.initial_peers);
@@ -117,16 +117,16 @@ impl Host {
         self.running = None;
     }
 
-    /// Copies the disk of a stopped node, for [`Self::set_back`].
+    /// Copies the disk of a stopped node, for [`Self::roll_back`].
     pub(super) fn keep_copy(&self) {
-        let copied = disk::copy_whole(self.place, &self.config.data_dir, &self.copy());
+        let copied = disk::copy_stopped(self.host_index, &self.config.data_dir, &self.copy());
         copied.expect("could not copy a data directory");
     }
 
     /// Replaces the disk with the copy from [`Self::keep_copy`].
-    pub(super) fn set_back(&mut self) {
+    pub(super) fn roll_back(&mut self) {
         self.config.data_dir = self.copy();
-        self.is_set_back = true;
+        self.is_rolled_back = true;
     }
 
     fn copy(&self) -> PathBuf {
@@ -140,26 +140,27 @@ impl Host {
         self.starts += 1;
         new.set_file_name(self.starts.to_string());
         if let Some(running) = &self.running {
-            running.handle.parts.core.store.hand_over_unsynced();
+            running.handle.parts.core.store.write_unsynced();
         }
-        disk::copy_after_crash(self.place, &old, &new).expect("could not copy a data directory");
+        disk::copy_after_crash(self.host_index, &old, &new)
+            .expect("could not copy a data directory");
         self.config.data_dir = new;
         self.running = None;
     }
 }
 
 /// Returns the name of the host with this index.
-pub(super) fn name(place: usize) -> String {
-    format!("node-{place}")
+pub(super) fn name(host_index: usize) -> String {
+    format!("node-{host_index}")
 }
 
 /// Runs a host's node and jobs, until the node stops or the host crashes.
 pub(super) async fn software(host: Shared) -> turmoil::Result {
-    let (place, config) = {
+    let (host_index, config) = {
         let host = host.borrow();
-        (host.place, host.config.clone())
+        (host.host_index, host.config.clone())
     };
-    let started = disk::PLACE.scope(place, Node::start(config)).await;
+    let started = disk::HOST_INDEX.scope(host_index, Node::start(config)).await;
     let mut node = match started {
         Ok(node) => node,
         Err(StartError::Removed { .. }) => {
@@ -178,7 +179,7 @@ pub(super) async fn software(host: Shared) -> turmoil::Result {
         host.running = Some(Running { handle: node.handle(), jobs, stop: stop.clone() });
         host.history.clone()
     };
-    tokio::task::spawn_local(leader_work::run(place, node.handle(), history));
+    tokio::task::spawn_local(leader_work::run(host_index, node.handle(), history));
     let removed = node.removed();
     tokio::pin!(removed);
     loop {

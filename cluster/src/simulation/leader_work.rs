@@ -41,9 +41,9 @@ pub(super) fn sink() -> SinkId {
 }
 
 /// Runs the leader tasks whenever this node is the leader, until the host crashes.
-pub(super) async fn run(place: usize, handle: Handle, history: Rc<RefCell<History>>) {
+pub(super) async fn run(host_index: usize, handle: Handle, history: Rc<RefCell<History>>) {
     let mut leadership = handle.leadership();
-    let mut worker = Worker { place, handle, history, old: None, events: 0 };
+    let mut worker = Worker { host_index, handle, history, old: None, events: 0 };
     loop {
         let now = *leadership.borrow_and_update();
         match now {
@@ -68,7 +68,7 @@ pub(super) async fn run(place: usize, handle: Handle, history: Rc<RefCell<Histor
 }
 
 struct Worker {
-    place: usize,
+    host_index: usize,
     handle: Handle,
     history: Rc<RefCell<History>>,
     /// A fence of an earlier epoch.
@@ -104,7 +104,7 @@ impl Worker {
         let mut hash = [0; 32];
         hash[..8].copy_from_slice(&fence.epoch.map_or(0, |epoch| epoch.0).to_be_bytes());
         hash[8..16].copy_from_slice(&self.events.to_be_bytes());
-        hash[16] = self.place as u8;
+        hash[16] = self.host_index as u8;
         let event = NewEvent {
             change_hash: Hash32(hash),
             actor: "a1".to_owned(),
@@ -145,11 +145,11 @@ impl Worker {
             return;
         };
         let counted = match &committed.outcome {
-            Outcome::Refused(refusal) => refusal.kind != RefusalKind::Fenced,
+            Outcome::Refused(rejection) => rejection.kind != RefusalKind::Fenced,
             _ => true,
         };
         self.history.borrow_mut().leader_work.push(LeaderWork {
-            place: self.place,
+            host_index: self.host_index,
             epoch: fence.epoch.unwrap_or(Epoch(0)),
             index: committed.index,
             counted,

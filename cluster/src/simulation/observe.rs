@@ -27,7 +27,7 @@ pub(super) struct Logged {
 #[derive(Clone, Debug)]
 pub(super) struct Committed {
     pub(super) logged: Logged,
-    pub(super) meaning: EntryEffect,
+    pub(super) effect: EntryEffect,
     /// The host index of the node on which the entry was first seen as committed.
     pub(super) seen_at: usize,
 }
@@ -50,7 +50,7 @@ pub(super) enum EntryEffect {
 /// The last observation of a node. For a node that is down, this retains what its disk may contain.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeObservation {
-    pub(super) place: usize,
+    pub(super) host_index: usize,
     pub(super) node_id: u64,
     /// The host's count of starts; a change reveals a restart.
     pub(super) starts: u64,
@@ -95,7 +95,7 @@ pub(super) struct Events {
 struct ObservedChanges<'s> {
     appeared: &'s mut Vec<(usize, u64)>,
     events: &'s mut Events,
-    meanings: &'s mut BTreeMap<(u64, u64), EntryEffect>,
+    effects: &'s mut BTreeMap<(u64, u64), EntryEffect>,
 }
 
 /// All nodes at one moment.
@@ -110,33 +110,33 @@ pub(super) struct ClusterObservation {
     pub(super) appeared: Vec<(usize, u64)>,
     pub(super) events: Events,
     /// The meaning of each entry, by index and term.
-    meanings: BTreeMap<(u64, u64), EntryEffect>,
+    effects: BTreeMap<(u64, u64), EntryEffect>,
     /// The first index that is missing from `committed`.
     pub(super) known_end: u64,
 }
 
 impl ClusterObservation {
     pub(super) fn new(hosts: usize) -> Self {
-        let node = |place| NodeObservation { place, ..NodeObservation::default() };
+        let node = |host_index| NodeObservation { host_index, ..NodeObservation::default() };
         Self { nodes: (0..hosts).map(node).collect(), ..Self::default() }
     }
 
     /// Observes every host.
-    pub(super) fn look(&mut self, hosts: &[Shared]) {
+    pub(super) fn observe(&mut self, hosts: &[Shared]) {
         self.conflicts.clear();
         self.appeared.clear();
         for host in hosts {
             let host = host.borrow();
-            let node = &mut self.nodes[host.place];
-            let news = ObservedChanges {
+            let node = &mut self.nodes[host.host_index];
+            let changes = ObservedChanges {
                 appeared: &mut self.appeared,
                 events: &mut self.events,
-                meanings: &mut self.meanings,
+                effects: &mut self.effects,
             };
-            node.look(&host, news);
+            node.observe(&host, changes);
         }
-        for place in 0..self.nodes.len() {
-            self.compare(place);
+        for host_index in 0..self.nodes.len() {
+            self.compare(host_index);
         }
         while self.committed.contains_key(&self.known_end) {
             self.known_end += 1;
@@ -149,8 +149,8 @@ impl ClusterObservation {
     }
 
     /// Records a node's newly committed entries, and compares them with the other nodes' entries.
-    fn compare(&mut self, place: usize) {
-        let node = &mut self.nodes[place];
+    fn compare(&mut self, host_index: usize) {
+        let node = &mut self.nodes[host_index];
         let (Some(committed), true) = (node.committed, node.runs) else { return };
         let new: Vec<(u64, Logged)> = node
             .log
@@ -161,10 +161,10 @@ impl ClusterObservation {
         for (index, logged) in new {
             match self.committed.get(&index) {
                 Some(known) if known.logged == logged => {}
-                Some(_) => self.conflicts.push((index, place)),
+                Some(_) => self.conflicts.push((index, host_index)),
                 None => {
-                    let meaning = self.meanings[&(index, logged.term)].clone();
-                    let committed = Committed { logged, meaning, seen_at: place };
+                    let effect = self.effects[&(index, logged.term)].clone();
+                    let committed = Committed { logged, effect, seen_at: host_index };
                     self.committed.insert(index, committed);
                 }
             }
@@ -200,16 +200,16 @@ impl NodeObservation {
             || self.durable.is_some_and(|durable| durable.index >= index)
     }
 
-    fn look(&mut self, host: &Host, mut news: ObservedChanges<'_>) {
+    fn observe(&mut self, host: &Host, mut changes: ObservedChanges<'_>) {
         self.durable = disk::durable(&host.config.data_dir);
-        let Some(running) = host.running.as_ref().filter(|_| !host.is_set_back) else {
+        let Some(running) = host.running.as_ref().filter(|_| !host.is_rolled_back) else {
             self.runs = false;
             return;
         };
         let parts = &running.handle.parts;
         if self.node_id != parts.core.node_id().0 {
-            let (place, durable) = (self.place, self.durable);
-            *self = Self { place, durable, ..Self::default() };
+            let (host_index, durable) = (self.host_index, self.durable);
+            *self = Self { host_index, durable, ..Self::default() };
         }
         if self.starts != host.starts || !self.runs {
             // The node restarts from its disk.
@@ -227,12 +227,12 @@ impl NodeObservation {
         self.leader = metrics.current_leader;
         self.last_counted = metrics.last_log_index.unwrap_or(0);
         if metrics.snapshot.map_or(0, |id| id.index) > self.applied {
-            news.events.installed_snapshots += 1;
+            changes.events.installed_snapshots += 1;
         }
         let (snapshot, metrics_purged) = (metrics.snapshot, metrics.purged);
         let committed = metrics.local_committed;
         let voters = metrics.membership_config.membership().get_joint_config().clone();
-        news.events.joint_memberships += u64::from(voters.len() > 1 && voters != self.voters);
+        changes.events.joint_memberships += u64::from(voters.len() > 1 && voters != self.voters);
         self.voters = voters;
         drop(metrics);
         self.leadership = *parts.core.leadership.borrow();
@@ -247,7 +247,7 @@ impl NodeObservation {
             .max_by_key(|id| id.map_or(0, |id| id.index))
             .flatten();
         if self.last != log.last || self.log.is_empty() {
-            self.read_log(host, log.last, &mut news);
+            self.read_log(host, log.last, &mut changes);
         }
         if let Some(purged) = log.purged.filter(|purged| self.purged != Some(*purged)) {
             // If the log didn't hold the purged entry, a snapshot was installed and replaced the
@@ -277,7 +277,7 @@ impl NodeObservation {
     }
 
     /// Reads the log's entries after the last unchanged entry.
-    fn read_log(&mut self, host: &Host, last: Option<LogId>, news: &mut ObservedChanges<'_>) {
+    fn read_log(&mut self, host: &Host, last: Option<LogId>, changes: &mut ObservedChanges<'_>) {
         let end = last.map_or(0, |id| id.index + 1);
         let mut same = self.log.keys().next_back().map_or(0, |index| index + 1).min(end);
         while same > 0 && self.log.contains_key(&(same - 1)) {
@@ -287,13 +287,13 @@ impl NodeObservation {
             }
             same -= 1;
         }
-        news.events.truncated_logs += u64::from(!self.log.split_off(&same).is_empty());
+        changes.events.truncated_logs += u64::from(!self.log.split_off(&same).is_empty());
         for entry in entries(host, same, end) {
             let index = entry.log_id.index;
             let logged = Logged { term: entry.log_id.leader_id.term, digest: digest(&entry) };
-            news.meanings.entry((index, logged.term)).or_insert_with(|| meaning(&entry));
+            changes.effects.entry((index, logged.term)).or_insert_with(|| effect(&entry));
             self.log.insert(index, logged);
-            news.appeared.push((self.place, index));
+            changes.appeared.push((self.host_index, index));
         }
     }
 }
@@ -321,7 +321,7 @@ fn digest(entry: &Entry) -> u64 {
     hasher.finish()
 }
 
-fn meaning(entry: &Entry) -> EntryEffect {
+fn effect(entry: &Entry) -> EntryEffect {
     let EntryPayload::Normal(command) = &entry.payload else { return EntryEffect::Other };
     let envelope: Envelope = codec::decode(&command.envelope).expect("an envelope can be read");
     match envelope.command {

@@ -8,9 +8,9 @@ static PANICKED: Mutex<Option<String>> = Mutex::new(None);
 pub(super) fn watch() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        let mut noted = PANICKED.lock().unwrap_or_else(PoisonError::into_inner);
-        noted.get_or_insert_with(|| panic.to_string());
-        drop(noted);
+        let mut first = PANICKED.lock().unwrap_or_else(PoisonError::into_inner);
+        first.get_or_insert_with(|| panic.to_string());
+        drop(first);
         before(panic);
     }));
 }

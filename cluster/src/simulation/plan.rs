@@ -10,13 +10,13 @@ pub(super) struct Plan {
     pub(super) entries_kept: u64,
     pub(super) latency_ms_max: u64,
     pub(super) faults: Vec<Fault>,
-    pub(super) fault_pause_ms_max: u64,
-    pub(super) client_pause_ms_max: u64,
-    pub(super) trouble_ms: u64,
+    pub(super) fault_interval_ms_max: u64,
+    pub(super) client_interval_ms_max: u64,
+    pub(super) fault_phase_ms: u64,
     /// Whether faults begin at the first start, before the cluster is set up.
-    pub(super) trouble_at_once: bool,
+    pub(super) faults_from_start: bool,
     /// Whether a member's disk is rolled back after the fault phase.
-    pub(super) sets_disk_back: bool,
+    pub(super) rolls_disk_back: bool,
 }
 
 impl Plan {
@@ -27,11 +27,11 @@ impl Plan {
             entries_kept: random.of(0..60),
             latency_ms_max: random.of(2..40),
             faults: Fault::some(random),
-            fault_pause_ms_max: random.of(100..1_500),
-            client_pause_ms_max: random.of(5..40),
-            trouble_ms: random.of(4_000..12_000),
-            trouble_at_once: random.chance(20),
-            sets_disk_back: random.chance(20),
+            fault_interval_ms_max: random.of(100..1_500),
+            client_interval_ms_max: random.of(5..40),
+            fault_phase_ms: random.of(4_000..12_000),
+            faults_from_start: random.chance(20),
+            rolls_disk_back: random.chance(20),
         }
     }
 }

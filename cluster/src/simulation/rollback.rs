@@ -10,7 +10,7 @@ use peat_gateway_state::ids::NodeId;
 
 use super::invariants::Violation;
 use super::names::actor;
-use super::run::{PATIENCE_MS, Run, ScheduledEvent, no_progress};
+use super::run::{PROGRESS_TIMEOUT_MS, Run, ScheduledEvent, no_progress};
 use crate::health::AlarmCode;
 use crate::membership::MembershipOrder;
 
@@ -22,55 +22,55 @@ const LATER_MS: u64 = 1_500;
 /// How long an ack may be in flight.
 const ACKNOWLEDGED_MS: u64 = 200;
 /// Delay between an operator's attempts to remove the node.
-const ORDER_PAUSE_MS: u64 = 500;
+const REMOVAL_RETRY_DELAY_MS: u64 = 500;
 /// How long to wait for the outcome of a membership request.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Run<'_> {
     /// Rolls back a disk in a healthy cluster. The node must take itself out of service, all invariants
     /// must hold, and a new node must be able to replace it.
-    pub(super) fn set_a_disk_back(&mut self) -> Result<(), Violation> {
+    pub(super) fn roll_back_disk(&mut self) -> Result<(), Violation> {
         let members = self.wait_for_settled_voters()?;
         if members.len() < 3 {
             return Ok(());
         }
-        let place = self.random.choose(&members);
-        self.note(&format!("copy the disk of node {place}"));
-        self.cut_power(place, false);
-        self.hosts[place].borrow_mut().keep_copy();
-        self.wake(ScheduledEvent::Start(place));
+        let host_index = self.random.choose(&members);
+        self.record(&format!("copy the disk of node {host_index}"));
+        self.cut_power(host_index, false);
+        self.hosts[host_index].borrow_mut().keep_copy();
+        self.wake(ScheduledEvent::Start(host_index));
         self.progress()?;
 
         // Half of the time another member misses the following writes.
-        let others: Vec<usize> = members.into_iter().filter(|other| *other != place).collect();
+        let others: Vec<usize> = members.into_iter().filter(|other| *other != host_index).collect();
         let away = self.random.chance(50).then(|| self.random.choose(&others));
         if let Some(away) = away {
-            self.note(&format!("node {away} is offline"));
+            self.record(&format!("node {away} is offline"));
             self.cut_power(away, false);
         }
         self.write_for(LATER_MS)?;
 
-        let node = NodeId(self.seen.nodes[place].node_id);
-        self.note(&format!("roll back the disk of node {place}"));
+        let node = NodeId(self.seen.nodes[host_index].node_id);
+        self.record(&format!("roll back the disk of node {host_index}"));
         self.count("disks set back");
-        self.cut_power(place, false);
+        self.cut_power(host_index, false);
         // The node's last acks arrive before its disk is rolled back.
         self.write_for(ACKNOWLEDGED_MS)?;
-        self.hosts[place].borrow_mut().set_back();
-        self.wake(ScheduledEvent::Start(place));
+        self.hosts[host_index].borrow_mut().roll_back();
+        self.wake(ScheduledEvent::Start(host_index));
         if let Some(away) = away {
             self.wake(ScheduledEvent::Start(away));
         }
         let begin = self.now_ms();
-        while !self.is_out_of_service(place) {
-            if self.now_ms() > begin + PATIENCE_MS {
+        while !self.is_out_of_service(host_index) {
+            if self.now_ms() > begin + PROGRESS_TIMEOUT_MS {
                 return Err(no_progress("a node didn't detect that its disk was rolled back"));
             }
             self.step()?;
         }
         self.remove(node)?;
-        self.cut_power(place, false);
-        self.wake(ScheduledEvent::Replace(place));
+        self.cut_power(host_index, false);
+        self.wake(ScheduledEvent::Replace(host_index));
         self.progress()
     }
 
@@ -81,15 +81,16 @@ impl Run<'_> {
         let mut since = begin;
         let mut members = self.members();
         while self.now_ms() < since + SETTLED_MS {
-            if self.now_ms() > begin + PATIENCE_MS {
+            if self.now_ms() > begin + PROGRESS_TIMEOUT_MS {
                 return Err(no_progress("the members don't all become voters"));
             }
             self.step()?;
             let before = std::mem::replace(&mut members, self.members());
-            let sees_all_vote = |place: &usize| match self.seen.nodes[*place].voters.as_slice() {
-                [voters] => voters.len() == members.len(),
-                _ => false,
-            };
+            let sees_all_vote =
+                |host_index: &usize| match self.seen.nodes[*host_index].voters.as_slice() {
+                    [voters] => voters.len() == members.len(),
+                    _ => false,
+                };
             if members.is_empty() || members != before || !members.iter().all(sees_all_vote) {
                 since = self.now_ms();
             }
@@ -97,8 +98,8 @@ impl Run<'_> {
         Ok(members)
     }
 
-    fn is_out_of_service(&self, place: usize) -> bool {
-        let host = self.hosts[place].borrow();
+    fn is_out_of_service(&self, host_index: usize) -> bool {
+        let host = self.hosts[host_index].borrow();
         let handle = host.running.as_ref().map(|running| &running.handle);
         handle.is_some_and(|handle| {
             handle.health().alarms.iter().any(|alarm| alarm.code == AlarmCode::Damaged.name())
@@ -117,14 +118,14 @@ impl Run<'_> {
                 if !is_member {
                     return Ok(());
                 }
-                if (self.now_ms() - begin).is_multiple_of(ORDER_PAUSE_MS) {
+                if (self.now_ms() - begin).is_multiple_of(REMOVAL_RETRY_DELAY_MS) {
                     self.on_node(leader, move |handle| async move {
                         let order = MembershipOrder::Remove { node, forced: None };
-                        handle.change_members(order, actor(), None, ORDER_TIMEOUT).await.ok();
+                        handle.change_members(order, actor(), None, REQUEST_TIMEOUT).await.ok();
                     });
                 }
             }
-            if self.now_ms() > begin + PATIENCE_MS {
+            if self.now_ms() > begin + PROGRESS_TIMEOUT_MS {
                 return Err(no_progress("the node whose disk was rolled back can't be removed"));
             }
             self.step()?;

@@ -24,7 +24,7 @@ use crate::handle::{Handle, Leadership};
 /// Simulated time between two checks of the invariants.
 const STEP: Duration = Duration::from_millis(1);
 /// How long a cluster may take to form, or to recover after the faults.
-pub(super) const PATIENCE_MS: u64 = 40_000;
+pub(super) const PROGRESS_TIMEOUT_MS: u64 = 40_000;
 /// Number of registers that clients write and read.
 const REGISTERS: usize = 3;
 
@@ -65,16 +65,16 @@ pub(super) struct Report {
 
 /// Runs a seed on this thread. The thread keeps simulated clocks and random numbers afterwards.
 pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
-    entropy::close(seed);
-    bugs::plant(bug);
+    entropy::activate(seed);
+    bugs::inject(bug);
     panics::watch();
     let mut random = Random::new(seed ^ 0x5157_1a70);
     let plan = Plan::new(&mut random);
-    disk::make(plan.hosts, &mut random);
+    disk::create(plan.hosts, &mut random);
     let history = Rc::new(RefCell::new(History::default()));
     let timing = host::timing(plan.snapshot_entries, plan.entries_kept);
     let hosts: Vec<Shared> = (0..plan.hosts)
-        .map(|place| Host::new(place, plan.hosts, directory, &timing, &history))
+        .map(|host_index| Host::new(host_index, plan.hosts, directory, &timing, &history))
         .collect();
     let mut sim = turmoil::Builder::new()
         .rng_seed(random.next())
@@ -105,10 +105,10 @@ pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
         values: 0,
     });
     let begin = format!("seed {seed} bug {bug:?} plan {:?}", run.plan);
-    run.note(&begin);
+    run.record(&begin);
     let violation = run.phases().err();
     if let Some(violation) = &violation {
-        run.note(&format!("VIOLATION of {}: {}", violation.invariant, violation.what));
+        run.record(&format!("VIOLATION of {}: {}", violation.invariant, violation.what));
     }
     run.summarize();
     Report {
@@ -121,17 +121,17 @@ pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
 
 impl Run<'_> {
     fn phases(&mut self) -> Result<(), Violation> {
-        if !self.plan.trouble_at_once {
+        if !self.plan.faults_from_start {
             self.set_up()?;
         }
-        self.trouble()?;
+        self.inject_faults()?;
         self.heal();
-        if self.plan.trouble_at_once {
+        if self.plan.faults_from_start {
             self.set_up()?;
         }
         self.progress()?;
-        if self.plan.sets_disk_back {
-            self.set_a_disk_back()?;
+        if self.plan.rolls_disk_back {
+            self.roll_back_disk()?;
         }
         Ok(())
     }
@@ -141,7 +141,7 @@ impl Run<'_> {
         let begin = self.now_ms();
         let done = Rc::new(Cell::new(false));
         while !done.get() {
-            if self.now_ms() > begin + PATIENCE_MS {
+            if self.now_ms() > begin + PROGRESS_TIMEOUT_MS {
                 return Err(no_progress("the cluster could not be set up"));
             }
             if self.now_ms().is_multiple_of(500)
@@ -150,31 +150,31 @@ impl Run<'_> {
             {
                 let done = done.clone();
                 self.on_node(leader, move |handle| async move {
-                    if make(&handle, term).await.is_some() {
+                    if create_workload(&handle, term).await.is_some() {
                         done.set(true);
                     }
                 });
             }
             self.step()?;
         }
-        self.note("set up");
+        self.record("set up");
         Ok(())
     }
 
-    fn trouble(&mut self) -> Result<(), Violation> {
-        let end = self.now_ms() + self.plan.trouble_ms;
-        let mut next_fault = self.now_ms() + self.random.of(0..self.plan.fault_pause_ms_max);
+    fn inject_faults(&mut self) -> Result<(), Violation> {
+        let end = self.now_ms() + self.plan.fault_phase_ms;
+        let mut next_fault = self.now_ms() + self.random.of(0..self.plan.fault_interval_ms_max);
         let mut next_client = self.now_ms();
         while self.now_ms() < end {
             if self.now_ms() >= next_fault {
                 let faults = self.plan.faults.clone();
                 let fault = self.random.choose(&faults);
-                self.inflict(fault);
-                next_fault = self.now_ms() + self.random.of(1..self.plan.fault_pause_ms_max);
+                self.inject_fault(fault);
+                next_fault = self.now_ms() + self.random.of(1..self.plan.fault_interval_ms_max);
             }
-            if self.now_ms() >= next_client && !self.plan.trouble_at_once {
-                self.ask_something();
-                next_client = self.now_ms() + self.random.of(1..self.plan.client_pause_ms_max);
+            if self.now_ms() >= next_client && !self.plan.faults_from_start {
+                self.send_random_request();
+                next_client = self.now_ms() + self.random.of(1..self.plan.client_interval_ms_max);
             }
             self.step()?;
         }
@@ -183,7 +183,7 @@ impl Run<'_> {
 
     /// Ends all faults by carrying out every scheduled repair now.
     fn heal(&mut self) {
-        self.note("heal");
+        self.record("heal");
         for wake in std::mem::take(&mut self.wakes).into_values().flatten() {
             self.wake(wake);
         }
@@ -195,40 +195,40 @@ impl Run<'_> {
         let journal =
             |seen: &ClusterObservation| seen.running().map(|node| node.cursor).max().unwrap_or(0);
         let journal_before = journal(&self.seen);
-        let mut asked: Vec<(usize, u64)> = Vec::new();
+        let mut probes: Vec<(usize, u64)> = Vec::new();
         loop {
-            if self.now_ms() > begin + PATIENCE_MS {
+            if self.now_ms() > begin + PROGRESS_TIMEOUT_MS {
                 return Err(no_progress(&self.what_is_missing()));
             }
             if self.now_ms().is_multiple_of(200) {
                 // Resend the requests in case a member didn't respond.
-                asked = self.ask_members();
+                probes = self.probe_members();
             }
             self.step()?;
             let history = self.history.borrow();
-            let answered = !asked.is_empty()
-                && asked.iter().all(|(_, number)| {
+            let completed = !probes.is_empty()
+                && probes.iter().all(|(_, number)| {
                     matches!(
-                        history.operations[number].answer,
+                        history.operations[number].response,
                         Some(ClientResponse::Written { .. } | ClientResponse::Registers { .. })
                     )
                 });
             drop(history);
-            if answered && journal(&self.seen) > journal_before && self.members_agree() {
-                self.note("recovered");
+            if completed && journal(&self.seen) > journal_before && self.members_agree() {
+                self.record("recovered");
                 return Ok(());
             }
         }
     }
 
-    fn ask_members(&mut self) -> Vec<(usize, u64)> {
-        let mut asked = Vec::new();
-        for place in self.members() {
+    fn probe_members(&mut self) -> Vec<(usize, u64)> {
+        let mut probes = Vec::new();
+        for host_index in self.members() {
             let write = self.new_write(false);
-            asked.push((place, self.ask(place, write)));
-            asked.push((place, self.ask(place, ClientRequest::Read)));
+            probes.push((host_index, self.send(host_index, write)));
+            probes.push((host_index, self.send(host_index, ClientRequest::Read)));
         }
-        asked
+        probes
     }
 
     /// Returns the host indexes of the members, according to the leader.
@@ -241,7 +241,7 @@ impl Run<'_> {
     }
 
     fn members_agree(&self) -> bool {
-        let mut members = self.members().into_iter().map(|place| &self.seen.nodes[place]);
+        let mut members = self.members().into_iter().map(|host_index| &self.seen.nodes[host_index]);
         let Some(first) = members.next() else { return false };
         members.all(|node| {
             (node.applied, node.state_hash, node.end())
@@ -263,32 +263,32 @@ impl Run<'_> {
         for wake in self.wakes.remove(&now).unwrap_or_default() {
             self.wake(wake);
         }
-        self.seen.look(&self.hosts);
-        self.trace.note_nodes(now, &self.seen);
+        self.seen.observe(&self.hosts);
+        self.trace.record_nodes(now, &self.seen);
         {
             let history = self.history.borrow();
-            for number in &history.answered {
+            for number in &history.completed {
                 let operation = &history.operations[number];
-                let (ask, answer) = (&operation.ask, &operation.answer);
-                self.trace.note(now, &format!("{number} {ask:?} {answer:?}"));
+                let (request, response) = (&operation.request, &operation.response);
+                self.trace.record(now, &format!("{number} {request:?} {response:?}"));
             }
         }
         let checked = invariants::check(&mut self.invariants, &self.seen, &self.history.borrow());
-        self.history.borrow_mut().answered.clear();
+        self.history.borrow_mut().completed.clear();
         checked?;
-        for place in 0..self.hosts.len() {
-            if std::mem::take(&mut self.hosts[place].borrow_mut().left) {
+        for host_index in 0..self.hosts.len() {
+            if std::mem::take(&mut self.hosts[host_index].borrow_mut().left) {
                 self.count("removed nodes");
-                self.note(&format!("node {place} was removed and has left"));
-                self.up[place] = false;
+                self.record(&format!("node {host_index} was removed and has left"));
+                self.up[host_index] = false;
                 let after_ms = self.random.of(100..2_000);
-                self.schedule(after_ms, ScheduledEvent::Replace(place));
+                self.schedule(after_ms, ScheduledEvent::Replace(host_index));
             }
         }
         for host in &self.hosts {
             let failed = host.borrow_mut().failed.take();
             if let Some(reason) = failed {
-                let what = format!("node {}: {reason}", host.borrow().place);
+                let what = format!("node {}: {reason}", host.borrow().host_index);
                 return Err(Violation { invariant: "nodes go on", what });
             }
         }
@@ -301,25 +301,25 @@ impl Run<'_> {
     pub(super) fn wake(&mut self, wake: ScheduledEvent) {
         let name = host::name;
         match wake {
-            ScheduledEvent::Start(place) => {
-                if !self.up[place] {
-                    self.note(&format!("start node {place}"));
-                    self.sim.bounce(name(place));
-                    self.up[place] = true;
+            ScheduledEvent::Start(host_index) => {
+                if !self.up[host_index] {
+                    self.record(&format!("start node {host_index}"));
+                    self.sim.bounce(name(host_index));
+                    self.up[host_index] = true;
                 }
             }
-            ScheduledEvent::StartStopped(place) => {
-                if std::mem::take(&mut self.hosts[place].borrow_mut().stopped) {
-                    self.wake(ScheduledEvent::Start(place));
+            ScheduledEvent::StartStopped(host_index) => {
+                if std::mem::take(&mut self.hosts[host_index].borrow_mut().stopped) {
+                    self.wake(ScheduledEvent::Start(host_index));
                 } else {
-                    self.schedule(50, ScheduledEvent::StartStopped(place));
+                    self.schedule(50, ScheduledEvent::StartStopped(host_index));
                 }
             }
-            ScheduledEvent::Replace(place) => {
-                self.note(&format!("start a new node at {place}"));
-                self.hosts[place].borrow_mut().replace();
-                self.sim.bounce(name(place));
-                self.up[place] = true;
+            ScheduledEvent::Replace(host_index) => {
+                self.record(&format!("start a new node at {host_index}"));
+                self.hosts[host_index].borrow_mut().replace();
+                self.sim.bounce(name(host_index));
+                self.up[host_index] = true;
             }
             ScheduledEvent::HealLink(a, b) => {
                 self.sim.release(name(a), name(b));
@@ -332,17 +332,17 @@ impl Run<'_> {
                 self.sim.set_link_fail_rate(name(a), name(b), 0.0);
                 self.sim.release(name(a), name(b));
             }
-            ScheduledEvent::NormalDisk(place) => disk::set_speed(place, 2),
+            ScheduledEvent::NormalDisk(host_index) => disk::set_speed(host_index, 2),
         }
     }
 
     /// Cuts a node's power. With `silently`, the peers don't see their connections close.
-    pub(super) fn cut_power(&mut self, place: usize, silently: bool) {
-        self.up[place] = false;
-        let name = host::name(place);
-        self.hosts[place].borrow_mut().cut_power();
+    pub(super) fn cut_power(&mut self, host_index: usize, silently: bool) {
+        self.up[host_index] = false;
+        let name = host::name(host_index);
+        self.hosts[host_index].borrow_mut().cut_power();
         let others: Vec<String> =
-            (0..self.hosts.len()).filter(|o| *o != place).map(host::name).collect();
+            (0..self.hosts.len()).filter(|o| *o != host_index).map(host::name).collect();
         if silently {
             for other in &others {
                 self.sim.partition(name.as_str(), other.as_str());
@@ -356,15 +356,15 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn stop_in_order(&mut self, place: usize) {
-        if !self.up[place] || self.hosts[place].borrow().running.is_none() {
+    pub(super) fn stop_gracefully(&mut self, host_index: usize) {
+        if !self.up[host_index] || self.hosts[host_index].borrow().running.is_none() {
             return;
         }
         let down_ms = self.random.of(200..3_000);
-        self.note(&format!("stop node {place} gracefully for {down_ms} ms"));
-        self.up[place] = false;
-        self.hosts[place].borrow_mut().stop();
-        self.schedule(down_ms, ScheduledEvent::StartStopped(place));
+        self.record(&format!("stop node {host_index} gracefully for {down_ms} ms"));
+        self.up[host_index] = false;
+        self.hosts[host_index].borrow_mut().stop();
+        self.schedule(down_ms, ScheduledEvent::StartStopped(host_index));
     }
 
     /// Sends random writes and reads for `length_ms`.
@@ -372,27 +372,27 @@ impl Run<'_> {
         let end = self.now_ms() + length_ms;
         while self.now_ms() < end {
             if self.random.chance(10) {
-                self.ask_something();
+                self.send_random_request();
             }
             self.step()?;
         }
         Ok(())
     }
 
-    fn ask_something(&mut self) {
-        let place = self.any_place();
-        let ask = match self.random.of(0..100) {
+    fn send_random_request(&mut self) {
+        let host_index = self.random_host();
+        let request = match self.random.of(0..100) {
             0..45 => self.new_write(false),
             45..60 => self.new_write(true),
             60..85 => ClientRequest::Read,
             _ => {
-                let told = self.history.borrow().told;
+                let seen_index = self.history.borrow().seen_index;
                 ClientRequest::ReadStale {
-                    min_index: if self.random.chance(50) { told } else { 0 },
+                    min_index: if self.random.chance(50) { seen_index } else { 0 },
                 }
             }
         };
-        self.ask(place, ask);
+        self.send(host_index, request);
     }
 
     fn new_write(&mut self, retries: bool) -> ClientRequest {
@@ -401,19 +401,19 @@ impl Run<'_> {
         ClientRequest::Write { register, value: format!("value {}", self.values), retries }
     }
 
-    fn ask(&mut self, place: usize, ask: ClientRequest) -> u64 {
-        let number = clients::begin(&self.hosts[place], REGISTERS, ask, &self.history);
-        self.trace.note(self.now_ms(), &format!("{number} sent to node {place}"));
+    fn send(&mut self, host_index: usize, request: ClientRequest) -> u64 {
+        let number = clients::begin(&self.hosts[host_index], REGISTERS, request, &self.history);
+        self.trace.record(self.now_ms(), &format!("{number} sent to node {host_index}"));
         number
     }
 
     /// Runs `work` on a host, if the host's node is running.
     pub(super) fn on_node<F: Future<Output = ()> + 'static>(
         &self,
-        place: usize,
+        host_index: usize,
         work: impl FnOnce(Handle) -> F,
     ) {
-        let host = self.hosts[place].borrow();
+        let host = self.hosts[host_index].borrow();
         if let Some(running) = &host.running {
             host.run(work(running.handle.clone()));
         }
@@ -423,21 +423,21 @@ impl Run<'_> {
         self.wakes.entry(self.now_ms() + after_ms.max(1)).or_default().push(wake);
     }
 
-    pub(super) fn is_up(&self, place: usize) -> bool {
-        self.up[place]
+    pub(super) fn is_up(&self, host_index: usize) -> bool {
+        self.up[host_index]
     }
 
-    pub(super) fn any_place(&mut self) -> usize {
+    pub(super) fn random_host(&mut self) -> usize {
         self.random.of(0..self.hosts.len() as u64) as usize
     }
 
-    pub(super) fn other_place(&mut self, place: usize) -> usize {
+    pub(super) fn other_host(&mut self, host_index: usize) -> usize {
         let hosts = self.hosts.len() as u64;
-        ((place as u64 + self.random.of(1..hosts)) % hosts) as usize
+        ((host_index as u64 + self.random.of(1..hosts)) % hosts) as usize
     }
 
-    pub(super) fn note(&mut self, what: &str) {
-        self.trace.note(self.now_ms(), what);
+    pub(super) fn record(&mut self, what: &str) {
+        self.trace.record(self.now_ms(), what);
     }
 
     pub(super) fn count(&mut self, what: &str) {
@@ -452,10 +452,10 @@ impl Run<'_> {
         let history = self.history.clone();
         let history = history.borrow();
         for operation in history.operations.values() {
-            match operation.answer {
+            match operation.response {
                 Some(ClientResponse::Written { .. }) => self.count("written"),
                 Some(ClientResponse::Unknown(_)) => self.count("unknown"),
-                Some(ClientResponse::Nothing(_)) => self.count("nothing"),
+                Some(ClientResponse::NoEffect(_)) => self.count("nothing"),
                 Some(ClientResponse::Registers { .. }) => self.count("read"),
                 _ => {}
             }
@@ -472,23 +472,23 @@ impl Run<'_> {
     }
 }
 
-async fn make(handle: &Handle, term: u64) -> Option<()> {
+async fn create_workload(handle: &Handle, term: u64) -> Option<()> {
     let timeout = Duration::from_secs(2);
     let settings = leader_work::initialize(term, handle.cluster_id()?);
     handle.propose_leader_work(&settings, timeout).await.ok()?;
     for envelope in leader_work::set_up(REGISTERS) {
         let committed = handle.propose(&envelope, timeout).await.ok()?;
         // An earlier attempt may already have created the record.
-        if let Outcome::Refused(refusal) = committed.outcome
-            && refusal.code != peat_gateway_state::outcome::code::ALREADY_EXISTS
+        if let Outcome::Refused(rejection) = committed.outcome
+            && rejection.code != peat_gateway_state::outcome::code::ALREADY_EXISTS
         {
-            panic!("a setup request was rejected: {refusal:?}");
+            panic!("a setup request was rejected: {rejection:?}");
         }
     }
     Some(())
 }
 
 pub(super) fn no_progress(what: &str) -> Violation {
-    let what = format!("not within {PATIENCE_MS} ms after healing: {what}");
+    let what = format!("not within {PROGRESS_TIMEOUT_MS} ms after healing: {what}");
     Violation { invariant: "progress after healing", what }
 }

@@ -30,7 +30,7 @@ const CHILD_TRACE: &str = "PEAT_SIMULATION_TRACE";
 const REPORT: &str = "simulation:";
 
 /// Gives the CPUs to one test at a time.
-static BUSY: Mutex<()> = Mutex::new(());
+static EXCLUSIVE: Mutex<()> = Mutex::new(());
 
 /// A seed's outcome, as reported by its process.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +40,7 @@ struct Outcome {
     violated: Option<String>,
     counts: BTreeMap<String, u64>,
     /// The process's complete output, which is printed if it failed.
-    said: String,
+    output: String,
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn every_invariant_holds_in_every_seed() {
     if let Ok(seed) = std::env::var(CHILD_SEED) {
         return one_seed(seed.parse().unwrap());
     }
-    let _busy = BUSY.lock().unwrap_or_else(PoisonError::into_inner);
+    let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     let one = number("PEAT_TEST_SEED");
     let seeds: Vec<u64> = match one {
         Some(seed) => vec![seed],
@@ -59,7 +59,7 @@ fn every_invariant_holds_in_every_seed() {
     let violated: Vec<&Outcome> =
         outcomes.iter().filter(|outcome| outcome.violated.is_some()).collect();
     for outcome in &violated {
-        eprintln!("{}\n{}", outcome.said, repeat(outcome.seed));
+        eprintln!("{}\n{}", outcome.output, repeat(outcome.seed));
     }
     let mut counts = BTreeMap::<&str, u64>::new();
     for (name, count) in outcomes.iter().flat_map(|outcome| &outcome.counts) {
@@ -87,19 +87,19 @@ fn every_invariant_holds_in_every_seed() {
 
 #[test]
 fn same_seed_gives_the_same_run_in_another_process() {
-    let _busy = BUSY.lock().unwrap_or_else(PoisonError::into_inner);
+    let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     let seeds = [1, 2, 3, 4, 5, 6];
     let (first, second) = (run_all(&seeds, None, false), run_all(&seeds, None, false));
     for (first, second) in first.iter().zip(&second) {
-        assert_eq!(first.trace_hash, second.trace_hash, "seed {}: {}", first.seed, second.said);
-        assert!(!first.trace_hash.is_empty(), "{}", first.said);
+        assert_eq!(first.trace_hash, second.trace_hash, "seed {}: {}", first.seed, second.output);
+        assert!(!first.trace_hash.is_empty(), "{}", first.output);
     }
     assert_ne!(first[0].trace_hash, first[1].trace_hash);
 }
 
 #[test]
 fn every_injected_bug_is_detected_by_its_invariant() {
-    let _busy = BUSY.lock().unwrap_or_else(PoisonError::into_inner);
+    let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     for bug in Bug::ALL {
         // If several invariants detect a bug, the order of events determines which one fails first.
         let expected: &[&str] = match bug {
@@ -118,7 +118,7 @@ fn every_injected_bug_is_detected_by_its_invariant() {
         let found = found.unwrap_or_else(|| panic!("{bug:?} was not found in {SEEDS} seeds"));
         let violated = found.violated.unwrap_or_default();
         eprintln!("{bug:?} violates '{violated}' in seed {}", found.seed);
-        assert!(expected.contains(&violated.as_str()), "{violated}: {}", found.said);
+        assert!(expected.contains(&violated.as_str()), "{violated}: {}", found.output);
     }
 }
 
@@ -234,10 +234,10 @@ fn run_child(seed: u64, bug: Option<Bug>, keep_trace: bool) -> Outcome {
             None => std::thread::sleep(Duration::from_millis(5)),
         }
     };
-    let said: String = readers.into_iter().map(|reader| reader.join().unwrap()).collect();
+    let output: String = readers.into_iter().map(|reader| reader.join().unwrap()).collect();
     let mut outcome = Outcome { seed, ..Outcome::default() };
     let mut ended = false;
-    for line in said.lines().filter_map(|line| line.strip_prefix(REPORT)) {
+    for line in output.lines().filter_map(|line| line.strip_prefix(REPORT)) {
         match line.trim().split_once(' ') {
             Some(("hash", hash)) => hash.clone_into(&mut outcome.trace_hash),
             Some(("violated", invariant)) => outcome.violated = Some(invariant.to_owned()),
@@ -251,7 +251,7 @@ fn run_child(seed: u64, bug: Option<Bug>, keep_trace: bool) -> Outcome {
     if !ended || status.is_none_or(|status| !status.success()) {
         outcome.violated.get_or_insert_with(|| format!("the process exited with {status:?}"));
     }
-    outcome.said = said;
+    outcome.output = output;
     outcome
 }
 

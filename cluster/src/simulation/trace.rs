@@ -13,20 +13,20 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    pub(super) fn note(&mut self, at_ms: u64, what: &str) {
+    pub(super) fn record(&mut self, at_ms: u64, what: &str) {
         let line = format!("{at_ms:>6} {what}");
         self.hasher.write(line.as_bytes());
         self.lines.push(line);
     }
 
     /// Adds a line for each node whose state has changed.
-    pub(super) fn note_nodes(&mut self, at_ms: u64, seen: &ClusterObservation) {
+    pub(super) fn record_nodes(&mut self, at_ms: u64, seen: &ClusterObservation) {
         self.nodes.resize(seen.nodes.len(), String::new());
-        for (place, node) in seen.nodes.iter().enumerate() {
+        for (host_index, node) in seen.nodes.iter().enumerate() {
             let line = describe(node);
-            if self.nodes[place] != line {
-                self.note(at_ms, &line);
-                self.nodes[place] = line;
+            if self.nodes[host_index] != line {
+                self.record(at_ms, &line);
+                self.nodes[host_index] = line;
             }
         }
     }
@@ -38,13 +38,13 @@ impl Trace {
 }
 
 fn describe(node: &NodeObservation) -> String {
-    let place = node.place;
+    let host_index = node.host_index;
     if !node.runs {
-        return format!("node {place} is down");
+        return format!("node {host_index} is down");
     }
     let index = |id: Option<crate::raft::LogId>| id.map_or(0, |id| id.index);
     format!(
-        "node {place} {:?} term {} leader {:x?} vote {:?} log {}..{} snapshot {} committed {} applied \
+        "node {host_index} {:?} term {} leader {:x?} vote {:?} log {}..{} snapshot {} committed {} applied \
          {} cursor {} state {}",
         node.state.unwrap_or_default(),
         node.term,

@@ -49,12 +49,12 @@ impl Applier {
         let mut kept = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
         let reader = CachedView::new(&view, &mut kept);
         let mut overlay = Overlay::new(&reader);
-        let mut answers = Vec::with_capacity(entries.len());
+        let mut results = Vec::with_capacity(entries.len());
         let mut changed_membership = None;
         for entry in entries {
             let id = entry.log_id;
             check_order(position.applied, id)?;
-            answers.push(match &entry.payload {
+            results.push(match &entry.payload {
                 EntryPayload::Blank => None,
                 EntryPayload::Normal(command) => {
                     let at = EntryPosition {
@@ -78,7 +78,7 @@ impl Applier {
         // Hold the lock until the batch is published, so that a tap's change records always match its view.
         let mut tap = self.tap.lock().unwrap_or_else(PoisonError::into_inner);
         let reached = position.applied.map_or(0, |id| id.index);
-        *tap = tap.take().and_then(|notes| notes.with(&rows, view.applied_index(), reached));
+        *tap = tap.take().and_then(|changes| changes.with(&rows, view.applied_index(), reached));
 
         let database = &core.database;
         let meta = database.column(META)?;
@@ -92,7 +92,7 @@ impl Applier {
         let (records, journal, documents) = (records?, journal?, documents?);
         for (space, key, value) in rows {
             #[cfg(any(test, feature = "mutants"))]
-            if crate::bugs::leaves_out(space, &value) {
+            if crate::bugs::drops_row(space, &value) {
                 crate::bugs::unhash(&mut position.hash, &view, (space, &key), &value);
                 continue;
             }
@@ -125,13 +125,13 @@ impl Applier {
         Counters::add(&core.counters.apply_batches, 1);
         Counters::add(&core.counters.applied_entries, entries.len() as u64);
         drop(kept);
-        turns.take_turn(core, written, &position)?;
+        turns.flush_if_due(core, written, &position)?;
         core.publish(position)?;
         drop(tap);
         step!(ApplyPublished);
-        announce(core, entries, &answers);
+        announce(core, entries, &results);
         step!(ApplyAnnounced);
-        Ok(answers)
+        Ok(results)
     }
 
     /// Empties the row cache, after a snapshot has replaced the state.
@@ -140,12 +140,12 @@ impl Applier {
     }
 }
 
-fn announce(core: &Core, entries: &[Entry], answers: &[Option<Applied>]) {
+fn announce(core: &Core, entries: &[Entry], results: &[Option<Applied>]) {
     core.changes.send_if_modified(|changes| {
         let before = changes.awaited();
-        for (entry, answer) in entries.iter().zip(answers) {
-            let effects = answer.as_ref().map_or_else(Effects::default, |a| a.effects);
-            changes.note(entry.log_id.index, effects);
+        for (entry, result) in entries.iter().zip(results) {
+            let effects = result.as_ref().map_or_else(Effects::default, |a| a.effects);
+            changes.record(entry.log_id.index, effects);
         }
         changes.awaited() != before
     });

@@ -30,7 +30,7 @@ pub struct Changes {
 
 impl Changes {
     /// Advances the counter for each kind of record that the entry at `index` changed.
-    pub(super) fn note(&mut self, index: u64, effects: Effects) {
+    pub(super) fn record(&mut self, index: u64, effects: Effects) {
         self.applied = index;
         let counters = [
             (effects.configuration, &mut self.configuration),

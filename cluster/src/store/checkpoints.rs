@@ -29,7 +29,7 @@ pub(super) fn is_checkpoint(index: u64) -> bool {
 
 impl Checkpoints {
     /// Records the position if it is at a checkpoint.
-    pub(super) fn note(&self, position: &Position) {
+    pub(super) fn record(&self, position: &Position) {
         let Some(index) = position.applied.map(|id| id.index).filter(|index| is_checkpoint(*index))
         else {
             return;

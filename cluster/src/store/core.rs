@@ -46,7 +46,7 @@ impl Core {
     /// process exit.
     pub(super) fn check<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(error) = &result {
-            self.consider_damage(error);
+            self.handle_corruption(error);
             self.failure.set(&chain(error));
         }
         result
@@ -66,7 +66,7 @@ impl Core {
 
     /// Publishes the database's current content as the newest view.
     pub(super) fn publish(&self, position: Position) -> Result<(), StoreError> {
-        self.checkpoints.note(&position);
+        self.checkpoints.record(&position);
         let view = View::take(&self.database, position)?;
         // Drop the old view outside the lock, because releasing a snapshot takes RocksDB's mutex.
         let old = std::mem::replace(
@@ -77,21 +77,21 @@ impl Core {
         Ok(())
     }
 
-    pub(super) fn with_repair(&self, what: &str) -> String {
+    pub(super) fn with_repair_advice(&self, what: &str) -> String {
         let voters = self.view().position().membership.voter_ids().count();
         format!("{what}; {}", if voters > 1 { REPLACE } else { RESTORE })
     }
 
     /// Takes the data directory out of service if the error indicates corruption, so that the node can't
     /// start on it again.
-    fn consider_damage(&self, error: &StoreError) {
-        if !error.is_damage() {
+    fn handle_corruption(&self, error: &StoreError) {
+        if !error.is_corruption() {
             return;
         }
-        let what = self.with_repair(&chain(error));
+        let what = self.with_repair_advice(&chain(error));
         if let Err(error) = self.directory.take_out_of_service(&what) {
             tracing::error!(%error, "could not write OUT-OF-SERVICE");
         }
-        self.database.damage.note(chain(error));
+        self.database.corruption.record(chain(error));
     }
 }

@@ -4,7 +4,7 @@
 //!  LOCK         held by the process that uses the directory
 //!  FORMAT       "peat-gateway data directory", format number, the cluster's version
 //!  synced       what must be in the log after a crash, see `synced`
-//!  promises     the votes and acks that other nodes reported as persisted, see `promises`
+//!  promises     the votes and acks that other nodes reported as persisted, see `peer_acks`
 //!  log/         the log, see `segments`
 //!  db/          RocksDB
 //!  ballast      reserved space that is released when the disk is full, see `space`
@@ -12,7 +12,7 @@
 //!  snapshots/   snapshots in transit between nodes; removed at startup
 //!  REMOVED      the node was removed from the cluster; its data is never used again
 //!  removed/     the data of a removed node that a new node has replaced, see `removed`
-//!  UNFINISHED   a restore or recovery is in progress or was interrupted; see `restore::place`
+//!  UNFINISHED   a restore or recovery is in progress or was interrupted; see `restore::staging`
 //!  RETIRED      a recovery moved this directory aside; it is never opened again
 //! ```
 
@@ -25,15 +25,15 @@ use peat_gateway_state::VERSION;
 use peat_gateway_state::command::FIRST_VERSION;
 use rustix::fs::FlockOperation;
 
-use super::error::{MAKE_ROOM, is_full};
+use super::error::{FREE_SPACE_ADVICE, is_full};
 use super::steps::step;
 use crate::error::StartError;
 
 /// How long startup waits for the directory lock. An exiting process, or a child that it has just
 /// forked, briefly keeps holding the lock. After this timeout the directory is considered in use.
-const LOCK_PATIENCE: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay between attempts to acquire the lock.
-const LOCK_PAUSE: Duration = Duration::from_millis(20);
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The format version of the data directory.
 const FORMAT: u32 = 3;
 /// The first line of `FORMAT`.
@@ -47,7 +47,7 @@ pub(super) const UNFINISHED: &str = "UNFINISHED";
 /// The file that marks a directory as retired and contains the reason.
 pub(super) const RETIRED: &str = "RETIRED";
 /// The file that records the votes and entries that other nodes have reported as persisted.
-pub(super) const PROMISES: &str = "promises";
+pub(super) const PEER_ACKS: &str = "promises";
 /// The marker file that records that the node's data is corrupt or was rolled back.
 pub(super) const OUT_OF_SERVICE: &str = "OUT-OF-SERVICE";
 /// The marker file that records that the node was removed from its cluster.
@@ -85,8 +85,8 @@ impl Directory {
         self.root.join("synced")
     }
 
-    pub(super) fn promises(&self) -> PathBuf {
-        self.root.join(PROMISES)
+    pub(super) fn peer_acks(&self) -> PathBuf {
+        self.root.join(PEER_ACKS)
     }
 
     pub(super) fn log(&self) -> PathBuf {
@@ -111,22 +111,22 @@ impl Directory {
         let opened =
             OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&path);
         let file = self.check(opened, "open LOCK; give the process write access")?;
-        let end = Instant::now() + LOCK_PATIENCE;
+        let end = Instant::now() + LOCK_TIMEOUT;
         let locked = loop {
             match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
                 Err(error) if error == rustix::io::Errno::WOULDBLOCK && Instant::now() < end => {
-                    std::thread::sleep(LOCK_PAUSE);
+                    std::thread::sleep(LOCK_RETRY_DELAY);
                 }
                 other => break other,
             }
         };
         match locked {
             Ok(()) => Ok(DirectoryLock { _file: file }),
-            Err(error) if error == rustix::io::Errno::WOULDBLOCK => Err(self.refuse(
+            Err(error) if error == rustix::io::Errno::WOULDBLOCK => Err(self.error(
                 "another process is using it; stop that process or choose another directory"
                     .to_owned(),
             )),
-            Err(error) => Err(self.refuse(format!("could not lock it: {error}"))),
+            Err(error) => Err(self.error(format!("could not lock it: {error}"))),
         }
     }
 
@@ -134,8 +134,8 @@ impl Directory {
     /// never run on either.
     pub(super) fn check_finished(&self) -> Result<(), StartError> {
         self.check_not_retired()?;
-        let Some(text) = self.read_note(UNFINISHED)? else { return Ok(()) };
-        Err(self.refuse(match text.lines().next() {
+        let Some(text) = self.read_marker(UNFINISHED)? else { return Ok(()) };
+        Err(self.error(match text.lines().next() {
             Some("recover") => "a recovery of it was interrupted; run `peat-gateway cluster \
                  recover` on it again and let it finish"
                 .to_owned(),
@@ -147,35 +147,35 @@ impl Directory {
 
     /// Rejects a directory that a recovery has retired.
     pub(crate) fn check_not_retired(&self) -> Result<(), StartError> {
-        let Some(text) = self.read_note(RETIRED)? else { return Ok(()) };
+        let Some(text) = self.read_marker(RETIRED)? else { return Ok(()) };
         let text = text.trim();
-        Err(self.refuse(format!("{text}; delete it when you no longer need its contents")))
+        Err(self.error(format!("{text}; delete it when you no longer need its contents")))
     }
 
     /// Rejects a directory that isn't a node's data directory, or whose format this build can't read.
     pub(crate) fn check_ours(&self) -> Result<(), StartError> {
-        match self.read_note("FORMAT")? {
+        match self.read_marker("FORMAT")? {
             Some(text) => self.read_format(&text),
-            None => Err(self.refuse("it is not a node's data directory".to_owned())),
+            None => Err(self.error("it is not a node's data directory".to_owned())),
         }
     }
 
     /// Returns the contents of a marker file, or `None` if it doesn't exist.
-    pub(super) fn read_note(&self, name: &str) -> Result<Option<String>, StartError> {
+    pub(super) fn read_marker(&self, name: &str) -> Result<Option<String>, StartError> {
         match fs::read_to_string(self.root.join(name)) {
             Ok(text) => Ok(Some(text)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(self.refuse(format!("could not read {name}: {error}"))),
+            Err(error) => Err(self.error(format!("could not read {name}: {error}"))),
         }
     }
 
     /// Marks the directory as a peat-gateway data directory with the given cluster version.
     pub(super) fn write_format(&self, version: u16) -> Result<(), StartError> {
-        self.write_note("FORMAT", &format_text(version))
+        self.write_marker("FORMAT", &format_text(version))
     }
 
     /// Durably writes a marker file in the directory.
-    pub(super) fn write_note(&self, name: &str, text: &str) -> Result<(), StartError> {
+    pub(super) fn write_marker(&self, name: &str, text: &str) -> Result<(), StartError> {
         let written = self.write_durably(&self.root.join(name), text.as_bytes());
         self.check(written, &format!("write {name}"))
     }
@@ -190,7 +190,7 @@ impl Directory {
                 for entry in entries {
                     let name = self.check(entry, "list it")?.file_name();
                     if !IGNORED.iter().any(|ignored| name == *ignored) {
-                        return Err(self.refuse(format!(
+                        return Err(self.error(format!(
                             "it contains {}, but is not marked as a peat-gateway data \
                              directory; choose an empty one",
                             name.display()
@@ -199,7 +199,7 @@ impl Directory {
                 }
                 self.write_format(FIRST_VERSION)
             }
-            Err(error) => Err(self.refuse(format!("could not read FORMAT: {error}"))),
+            Err(error) => Err(self.error(format!("could not read FORMAT: {error}"))),
         }
     }
 
@@ -211,7 +211,7 @@ impl Directory {
                 reason: text.trim().to_owned(),
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(self.refuse(format!("could not read REMOVED: {error}"))),
+            Err(error) => Err(self.error(format!("could not read REMOVED: {error}"))),
         }
     }
 
@@ -229,13 +229,13 @@ impl Directory {
         match (title, number("format ")) {
             (Some(TITLE), Some(FORMAT)) => match number("cluster version ") {
                 Some(version) => self.check_version(version),
-                None => Err(self.refuse("its FORMAT file is missing the cluster version".to_owned())),
+                None => Err(self.error("its FORMAT file is missing the cluster version".to_owned())),
             },
-            (Some(TITLE), Some(newer)) if newer > FORMAT => Err(self.refuse(format!(
+            (Some(TITLE), Some(newer)) if newer > FORMAT => Err(self.error(format!(
                 "its format is {newer}, but this version of peat-gateway reads up to {FORMAT}; start \
                  the newer version that wrote it"
             ))),
-            _ => Err(self.refuse(
+            _ => Err(self.error(
                 "its FORMAT file was not written by peat-gateway; choose another directory"
                     .to_owned(),
             )),
@@ -245,7 +245,7 @@ impl Directory {
     /// Rejects a directory whose cluster version this build doesn't support.
     pub(super) fn check_cluster(&self, version: u16) -> Result<(), StartError> {
         if version < FIRST_VERSION {
-            return Err(self.refuse(format!(
+            return Err(self.error(format!(
                 "its cluster has version {version}, but this build supports {FIRST_VERSION} to {VERSION}; \
                  start the build that last ran here, finish the cluster upgrade (`peat-gateway cluster \
                  upgrade`), and then switch to this build"
@@ -259,7 +259,7 @@ impl Directory {
         if version <= u32::from(VERSION) {
             return Ok(());
         }
-        Err(self.refuse(format!(
+        Err(self.error(format!(
             "its cluster has version {version}, but this build supports up to {VERSION}; start the \
              newer build that last ran here. After the cluster version is raised, the only way to \
              return to an older build is to restore a backup taken before the upgrade"
@@ -304,12 +304,16 @@ impl Directory {
     ) -> Result<T, StartError> {
         result.map_err(|error| {
             let reason = format!("could not {doing}: {error}");
-            self.refuse(if is_full(&reason) { format!("{reason}; {MAKE_ROOM}") } else { reason })
+            self.error(if is_full(&reason) {
+                format!("{reason}; {FREE_SPACE_ADVICE}")
+            } else {
+                reason
+            })
         })
     }
 
     /// Builds an error that includes the directory's path.
-    pub(crate) fn refuse(&self, reason: String) -> StartError {
+    pub(crate) fn error(&self, reason: String) -> StartError {
         StartError::DataDirectory { path: self.root.display().to_string(), reason }
     }
 }
@@ -321,8 +325,8 @@ fn format_text(version: u16) -> String {
 
 /// Returns the cluster version recorded in a FORMAT file.
 fn marked_version(text: &str) -> u16 {
-    let noted = text.lines().nth(2).and_then(|line| line.strip_prefix("cluster version "));
-    noted.and_then(|number| number.parse().ok()).unwrap_or(FIRST_VERSION)
+    let recorded = text.lines().nth(2).and_then(|line| line.strip_prefix("cluster version "));
+    recorded.and_then(|number| number.parse().ok()).unwrap_or(FIRST_VERSION)
 }
 
 /// Syncs a directory, making its entries durable.

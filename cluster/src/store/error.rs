@@ -90,7 +90,7 @@ pub(crate) enum StoreError {
 impl StoreError {
     /// Returns whether the error indicates corrupt data, as opposed to a failed operation. A row that can't
     /// be decoded doesn't count, because a newer version may have written it.
-    pub(super) fn is_damage(&self) -> bool {
+    pub(super) fn is_corruption(&self) -> bool {
         let corrupt = |error: &rocksdb::Error| error.kind() == rocksdb::ErrorKind::Corruption;
         match self {
             StoreError::Database { source, .. } => corrupt(source),
@@ -134,5 +134,5 @@ pub(super) fn is_full(failure: &str) -> bool {
 }
 
 /// Operator advice for a full disk.
-pub(super) const MAKE_ROOM: &str = "the disk is full: free some space and restart the node; no \
+pub(super) const FREE_SPACE_ADVICE: &str = "the disk is full: free some space and restart the node; no \
                                     acknowledged writes are lost";

@@ -26,7 +26,7 @@ use crate::causes::chain;
 use crate::raft::StoredMembership;
 
 /// Number of bytes of applied rows between checks of the memtable size.
-const LOOK_BYTES: usize = 1 << 20;
+const CHECK_INTERVAL_BYTES: usize = 1 << 20;
 
 /// Tracks whether this node's first memtables are still waiting for their early flush.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ impl FlushStagger {
 
     /// Flushes the first memtables if they have reached this node's threshold. `bytes` is the size of the
     /// rows just applied.
-    pub(super) fn take_turn(
+    pub(super) fn flush_if_due(
         &self,
         core: &Core,
         bytes: usize,
@@ -57,17 +57,19 @@ impl FlushStagger {
     ) -> Result<(), StoreError> {
         let Self { first, unseen } = self;
         if !first.load(Ordering::Relaxed)
-            || unseen.fetch_add(bytes, Ordering::Relaxed) + bytes < LOOK_BYTES
+            || unseen.fetch_add(bytes, Ordering::Relaxed) + bytes < CHECK_INTERVAL_BYTES
         {
             return Ok(());
         }
         unseen.store(0, Ordering::Relaxed);
-        let Some(turn) = turn(core.identity().node_id, &position.membership) else {
+        let Some(threshold) = threshold(core.identity().node_id, &position.membership) else {
             // This node doesn't flush early. RocksDB flushes its memtables when they are full.
             first.store(false, Ordering::Relaxed);
             return Ok(());
         };
-        if largest(&core.database, CUR_SIZE_ACTIVE_MEM_TABLE, position.generation)? < turn as u64 {
+        if largest(&core.database, CUR_SIZE_ACTIVE_MEM_TABLE, position.generation)?
+            < threshold as u64
+        {
             return Ok(());
         }
         first.store(false, Ordering::Relaxed);
@@ -77,7 +79,7 @@ impl FlushStagger {
         {
             return Ok(());
         }
-        if let Err(error) = core.database.write_out(position.generation, false) {
+        if let Err(error) = core.database.flush_memtables(position.generation, false) {
             // This is harmless, because RocksDB flushes the memtables when they are full.
             tracing::debug!(error = chain(&error), "could not start a staggered memtable flush");
         }
@@ -99,8 +101,8 @@ fn largest(database: &Database, property: &PropName, generation: u64) -> Result<
 
 /// Returns the size at which a node flushes its first memtable, or `None` for the last voter and for
 /// non-voters.
-fn turn(node_id: u64, membership: &StoredMembership) -> Option<usize> {
+fn threshold(node_id: u64, membership: &StoredMembership) -> Option<usize> {
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
-    let place = voters.iter().position(|voter| *voter == node_id)? + 1;
-    (place < voters.len()).then(|| MEMTABLE_BYTES / voters.len() * place)
+    let rank = voters.iter().position(|voter| *voter == node_id)? + 1;
+    (rank < voters.len()).then(|| MEMTABLE_BYTES / voters.len() * rank)
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use super::error::{MAKE_ROOM, StoreError, is_full};
+use super::error::{FREE_SPACE_ADVICE, StoreError, is_full};
 use super::stall::SyncWatch;
 use super::steps::{fault, step};
 use super::synced::SyncedFile;
@@ -73,7 +73,7 @@ impl Failure {
                 return false;
             }
             let reason = match is_full(reason) {
-                true => format!("{reason}; {}", MAKE_ROOM),
+                true => format!("{reason}; {}", FREE_SPACE_ADVICE),
                 false => reason.to_owned(),
             };
             tracing::error!(reason, "the store failed");
@@ -183,11 +183,11 @@ impl Flusher {
     /// the queue is full.
     pub(super) fn submit(&self, change: MarkChange, done: Done) {
         self.waiting.fetch_add(1, Ordering::Relaxed);
-        let refused = match &self.queue {
-            Some(queue) => queue.send(Job { change, done }).err().map(|refused| refused.0),
+        let rejected = match &self.queue {
+            Some(queue) => queue.send(Job { change, done }).err().map(|rejected| rejected.0),
             None => Some(Job { change, done }),
         };
-        if let Some(job) = refused {
+        if let Some(job) = rejected {
             (job.done)(Err("the flusher has stopped"));
             self.waiting.fetch_sub(1, Ordering::Release);
         }
@@ -304,11 +304,13 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
             step!(JobsTaken);
             let result = counters.syncs.timed(&mut self.sync);
             step!(LogSynced);
-            self.note(result);
+            self.record(result);
         }
         if self.failed.is_none() {
             let result = self.change_mark(batch);
-            self.note(result.map_err(|error| format!("could not write the synced mark: {error}")));
+            self.record(
+                result.map_err(|error| format!("could not write the synced mark: {error}")),
+            );
         }
         for job in batch.drain(..) {
             (job.done)(self.failed.as_deref().map_or(Ok(()), Err));
@@ -323,18 +325,18 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
     /// Applies all jobs' changes to the mark in one write, which saves a system call for each job.
     fn change_mark(&mut self, batch: &[Job]) -> std::io::Result<()> {
         let mut mark = self.synced.mark();
-        let mut at_once = false;
+        let mut sync_now = false;
         for job in batch {
             match job.change {
                 MarkChange::None => {}
                 MarkChange::LogEnd(end) => mark.log_end = end,
                 MarkChange::LowerLogEnd(end) => {
                     mark.log_end = end;
-                    at_once = true;
+                    sync_now = true;
                 }
                 MarkChange::Vote(vote) => {
                     mark.vote = Some(vote);
-                    at_once = true;
+                    sync_now = true;
                 }
             }
         }
@@ -342,7 +344,7 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
             self.synced.record(mark)?;
             step!(MarkRecorded);
         }
-        if at_once {
+        if sync_now {
             self.synced.sync()?;
             step!(MarkSynced);
         }
@@ -354,11 +356,11 @@ impl<S: FnMut() -> Result<(), String>> Worker<S> {
             let counters = self.counters.clone();
             let _working = counters.syncs.enter();
             let result = self.synced.sync();
-            self.note(result.map_err(|error| format!("could not sync the synced mark: {error}")));
+            self.record(result.map_err(|error| format!("could not sync the synced mark: {error}")));
         }
     }
 
-    fn note(&mut self, result: Result<(), String>) {
+    fn record(&mut self, result: Result<(), String>) {
         if let Err(reason) = result {
             self.failure.set(&reason);
             self.failed = Some(reason);

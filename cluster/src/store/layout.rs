@@ -102,14 +102,14 @@ pub(crate) struct Database {
     /// Whether the database's write-ahead log was written to since the last sync.
     pub(super) wal_written: AtomicBool,
     /// Where readers report corruption.
-    pub(super) damage: CorruptionSignal,
+    pub(super) corruption: CorruptionSignal,
     _lock: DirectoryLock,
 }
 
 impl Database {
     pub(super) fn new(db: Db, log: Segments, lock: DirectoryLock) -> Self {
         let wal_written = AtomicBool::new(false);
-        Self { db, log, wal_written, damage: CorruptionSignal::new(), _lock: lock }
+        Self { db, log, wal_written, corruption: CorruptionSignal::new(), _lock: lock }
     }
 
     /// The handle of a column family.

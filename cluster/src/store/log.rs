@@ -103,7 +103,7 @@ impl LogStore {
     async fn purge_to(&self, id: LogId) -> Result<(), StoreError> {
         // Rows must be in SST files before their entries are purged. Building the snapshot has
         // usually flushed them already.
-        persisted_up_to(&self.core, &self.persistence, id.index, FlushMode::AtOnce).await?;
+        persisted_up_to(&self.core, &self.persistence, id.index, FlushMode::Immediate).await?;
         self.delete_to(id)
     }
 
@@ -153,7 +153,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let kept = {
             let mut log = self.core.log();
-            log.promised = Some(*vote);
+            log.latest_vote = Some(*vote);
             log.vote
         };
         #[cfg(any(test, feature = "mutants"))]
@@ -163,9 +163,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         self.core.check(write_vote(&self.core.database, vote))?;
         step!(VoteWritten);
-        let promises = kept.is_none_or(|kept| kept.leader_id != vote.leader_id);
+        let is_new_vote = kept.is_none_or(|kept| kept.leader_id != vote.leader_id);
         // Once a vote is saved, openraft treats all earlier appends as durable.
-        if promises || !self.core.flusher.is_idle() {
+        if is_new_vote || !self.core.flusher.is_idle() {
             self.core.check(self.core.flusher.flush(MarkChange::Vote(*vote)).await)?;
         }
         step!(VoteKept);
@@ -173,7 +173,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// The committed position is written with the next entries, or by `Store::note_committed` if none
+    /// The committed position is written with the next entries, or by `Store::persist_committed` if none
     /// follow. Losing the position only delays applying.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.core.log().committed = committed;

@@ -49,16 +49,16 @@ impl LogRows {
 
 impl Database {
     /// Returns the log's bounds and metadata.
-    pub(super) fn log_ends(&self) -> Result<LogBounds, StoreError> {
+    pub(super) fn log_bounds_and_metadata(&self) -> Result<LogBounds, StoreError> {
         if self.log.is_new() {
-            self.log.begin_with(self.restored_facts()?);
+            self.log.begin_with(self.restored_metadata()?);
         }
         Ok(self.log.ends())
     }
 
     /// Reads the vote and positions that a restore left in `raft_meta`. The new log begins after
     /// the restored state.
-    fn restored_facts(&self) -> Result<LogMetadata, StoreError> {
+    fn restored_metadata(&self) -> Result<LogMetadata, StoreError> {
         let position = |key: &[u8]| -> Result<Option<LogId>, StoreError> {
             let Some(bytes) = self.meta(key)? else { return Ok(None) };
             let stored =
@@ -93,9 +93,9 @@ impl Database {
 
     /// Writes all buffered data to the operating system, without a sync.
     #[cfg(test)]
-    pub(crate) fn hand_over(&self) -> Result<(), StoreError> {
+    pub(crate) fn write_buffered(&self) -> Result<(), StoreError> {
         self.db.flush_wal(false).map_err(StoreError::database("write the WAL"))?;
-        self.log.hand_over()
+        self.log.write_buffered()
     }
 
     /// Makes everything written so far durable, except applied rows.
@@ -125,7 +125,7 @@ impl Database {
     }
 
     /// Flushes all memtables to SST files. With `wait`, blocks until the flush is done.
-    pub(super) fn write_out(&self, generation: u64, wait: bool) -> Result<(), StoreError> {
+    pub(super) fn flush_memtables(&self, generation: u64, wait: bool) -> Result<(), StoreError> {
         let [records, journal, documents] =
             Family::ALL.map(|family| self.column(&state_column(family, generation)));
         let columns = [&records?, &journal?, &documents?, &self.column(META)?];

@@ -15,7 +15,7 @@ pub(super) struct LogMetadata {
 /// The log's metadata and the range of entries that it holds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogBounds {
-    pub facts: LogMetadata,
+    pub metadata: LogMetadata,
     /// The index of the first stored entry; `None` for an empty log.
     pub first: Option<u64>,
     /// The ID of the last stored entry; `None` for an empty log.
@@ -36,7 +36,7 @@ pub(super) struct LogWrite<'e> {
 
 impl LogWrite<'_> {
     /// Returns the log's metadata after this write.
-    pub(super) fn facts(&self, before: &LogMetadata) -> LogMetadata {
+    pub(super) fn metadata(&self, before: &LogMetadata) -> LogMetadata {
         LogMetadata {
             vote: self.vote.or(before.vote),
             committed: self.committed.or(before.committed),

@@ -30,7 +30,7 @@ impl LogRetention {
     }
 
     /// Records the size of a snapshot that is being sent.
-    pub(super) fn note_snapshot(&self, bytes: u64) {
+    pub(super) fn record_snapshot(&self, bytes: u64) {
         self.snapshot_bytes.fetch_max(bytes, Ordering::Relaxed);
     }
 
@@ -42,7 +42,7 @@ impl LogRetention {
         self.snapshot_bytes.load(Ordering::Relaxed)
     }
 
-    pub(super) fn note_full(&self, is_full: bool) {
+    pub(super) fn set_full(&self, is_full: bool) {
         self.is_full.store(is_full, Ordering::Relaxed);
     }
 }

@@ -14,7 +14,7 @@ pub(super) struct Log {
     pub vote: Option<Vote>,
     /// The vote that is being written, or else the durable one. Set before any candidate can learn of the
     /// vote.
-    pub promised: Option<Vote>,
+    pub latest_vote: Option<Vote>,
     pub committed: Option<LogId>,
     /// The committed position as it was last written to the log's files.
     committed_written: Option<LogId>,
@@ -38,14 +38,14 @@ pub(super) enum Found {
 impl Log {
     /// Loads the log's state from the disk. The synced mark may hold a newer vote than the log.
     pub(super) fn load(database: &Database, mark: &SyncedMark) -> Result<Self, StoreError> {
-        let LogBounds { facts: LogMetadata { vote, committed, purged }, first, last } =
-            database.log_ends()?;
+        let LogBounds { metadata: LogMetadata { vote, committed, purged }, first, last } =
+            database.log_bounds_and_metadata()?;
         // A vote of a higher term is newer. Within a term, a vote that a quorum granted is newer.
         let order = |vote: &Vote| (vote.leader_id.term, vote.committed);
         let vote = [vote, mark.vote].into_iter().flatten().max_by_key(order);
         Ok(Self {
             vote,
-            promised: vote,
+            latest_vote: vote,
             committed,
             committed_written: committed,
             purged,

@@ -50,17 +50,17 @@ impl Machine {
         Self { core, applier, persistence, snapshots }
     }
 
-    fn snapshot_builder(&self, pace: FlushMode) -> SnapshotBuilder {
-        SnapshotBuilder::create(&self.core, &self.persistence, &self.snapshots, pace)
+    fn snapshot_builder(&self, flush_mode: FlushMode) -> SnapshotBuilder {
+        SnapshotBuilder::create(&self.core, &self.persistence, &self.snapshots, flush_mode)
     }
 
     fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> Result<(), StoreError> {
         let (entries, responders): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
         let Self { core, applier, persistence, .. } = self;
-        let answers = applier.apply_entries(core, &persistence.turns, &entries)?;
-        for (responder, answer) in responders.into_iter().zip(answers) {
+        let results = applier.apply_entries(core, &persistence.turns, &entries)?;
+        for (responder, result) in responders.into_iter().zip(results) {
             if let Some(responder) = responder {
-                responder.send(ApplyResult(answer));
+                responder.send(ApplyResult(result));
             }
         }
         Ok(())
@@ -95,9 +95,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 return Err(StoreError::NotConsecutive { doing, found, expected }.into());
             }
             bytes += encoded_bytes(&entry);
-            let ends_here = is_checkpoint(entry.log_id.index);
+            let ends_batch = is_checkpoint(entry.log_id.index);
             batch.push((entry, responder));
-            if ends_here || batch.len() == BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
+            if ends_batch || batch.len() == BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
                 bytes = 0;
                 self.core.check(self.apply_batch(std::mem::take(&mut batch)))?;
             }
@@ -114,12 +114,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
         if !force && self.snapshots.kept_log.is_kept() {
             return None;
         }
-        let pace = if force { FlushMode::AtOnce } else { FlushMode::Patient };
-        Some(self.snapshot_builder(pace))
+        let flush_mode = if force { FlushMode::Immediate } else { FlushMode::Deferred };
+        Some(self.snapshot_builder(flush_mode))
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        self.snapshot_builder(FlushMode::AtOnce)
+        self.snapshot_builder(FlushMode::Immediate)
     }
 
     /// Replaces the state atomically: a crash leaves the old state or the new one, never a mix.

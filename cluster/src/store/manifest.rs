@@ -22,7 +22,7 @@ const CRC_MASK: u32 = 0xa282_ead8;
 ///
 /// # Errors
 /// A file can't be read.
-pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
+pub(super) fn corruption(database: &Path) -> io::Result<Option<String>> {
     let current = fs::read_to_string(database.join("CURRENT"))?;
     let name = current.trim_end();
     // RocksDB reports a malformed CURRENT file itself.
@@ -34,8 +34,8 @@ pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
-    let damaged = cut_off(&bytes).filter(|begin| is_whole_with_another_length(&bytes[*begin..]));
-    Ok(damaged.map(|begin| {
+    let corrupt = cut_off(&bytes).filter(|begin| is_intact_with_another_length(&bytes[*begin..]));
+    Ok(corrupt.map(|begin| {
         format!("{name} is corrupt: the record at byte {begin} has an incorrect length")
     }))
 }
@@ -60,7 +60,7 @@ fn cut_off(bytes: &[u8]) -> Option<usize> {
 }
 
 /// Whether the record's checksum matches some prefix of the bytes after its header.
-fn is_whole_with_another_length(record: &[u8]) -> bool {
+fn is_intact_with_another_length(record: &[u8]) -> bool {
     let &[a, b, c, d, _, _, kind, ref rest @ ..] = record else { return false };
     let wanted = u32::from_le_bytes([a, b, c, d]);
     let masked = |crc: u32| crc.rotate_right(15).wrapping_add(CRC_MASK);
@@ -75,7 +75,7 @@ fn is_whole_with_another_length(record: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{CRC_MASK, cut_off, is_whole_with_another_length};
+    use super::{CRC_MASK, cut_off, is_intact_with_another_length};
 
     fn record(data: &[u8]) -> Vec<u8> {
         let crc = crc32c::crc32c(&[&[1], data].concat()).rotate_right(15).wrapping_add(CRC_MASK);
@@ -91,7 +91,7 @@ mod tests {
         let third = bytes.len() - record(b"the third").len();
         for end in third + 1..bytes.len() {
             assert_eq!(cut_off(&bytes[..end]), Some(third));
-            assert!(!is_whole_with_another_length(&bytes[third..end]));
+            assert!(!is_intact_with_another_length(&bytes[third..end]));
         }
         // Increasing the second record's length makes it and the third look torn.
         let second = record(b"one").len();
@@ -99,7 +99,7 @@ mod tests {
             let mut flipped = bytes.clone();
             flipped[second + 4 + bit / 8] ^= 1 << (bit % 8);
             assert_eq!(cut_off(&flipped), Some(second), "bit {bit}");
-            assert!(is_whole_with_another_length(&flipped[second..]), "bit {bit}");
+            assert!(is_intact_with_another_length(&flipped[second..]), "bit {bit}");
         }
     }
 }

@@ -184,7 +184,7 @@ impl Store {
     /// Makes the snapshot builders finish immediately, and resolves when no builder holds the store.
     /// Call this after consensus has stopped, so that no new builder starts.
     pub(crate) async fn finish_snapshots(&self) {
-        self.persistence.ending.cancel();
+        self.persistence.stopping.cancel();
         self.snapshots.builders.close();
         self.snapshots.builders.wait().await;
     }
@@ -223,16 +223,16 @@ impl Store {
     }
 
     /// Returns this node's newest vote, including a vote that is still being written.
-    pub(crate) fn promised_vote(&self) -> Option<crate::raft::Vote> {
-        self.core.log().promised
+    pub(crate) fn latest_vote(&self) -> Option<crate::raft::Vote> {
+        self.core.log().latest_vote
     }
 
     /// Returns this node's term and last entry, for comparison with the votes and acks that it sent earlier.
-    pub(crate) fn promise(&self) -> PersistedAck {
+    pub(crate) fn persisted_ack(&self) -> PersistedAck {
         let log = self.core.log();
         // A vote that is still being written counts. That vote is set before a new leader truncates
         // the log, so a shorter log always comes with the higher term.
-        let term = log.promised.map_or(0, |vote| vote.leader_id.term);
+        let term = log.latest_vote.map_or(0, |vote| vote.leader_id.term);
         PersistedAck { term, acknowledged: log.last_id() }
     }
 
@@ -240,9 +240,9 @@ impl Store {
     ///
     /// # Errors
     /// The disk failed.
-    pub(crate) fn promises(&self) -> Result<(PeerAcksFile, LoadedPeerAcks), StartError> {
+    pub(crate) fn peer_acks(&self) -> Result<(PeerAcksFile, LoadedPeerAcks), StartError> {
         let directory = &self.core.directory;
-        directory.check(PeerAcksFile::open(&directory.promises()), "open its `promises` file")
+        directory.check(PeerAcksFile::open(&directory.peer_acks()), "open its `promises` file")
     }
 
     /// Returns the applied index of the newest view. A reader may see that view before

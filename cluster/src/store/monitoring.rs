@@ -15,8 +15,8 @@ const MARK_BYTES: u64 = 1 << 20;
 
 impl Store {
     /// Watches for corruption detected by a reader.
-    pub(crate) fn damage(&self) -> watch::Receiver<Option<String>> {
-        self.core.database.damage.watch()
+    pub(crate) fn corruption(&self) -> watch::Receiver<Option<String>> {
+        self.core.database.corruption.watch()
     }
 
     /// Permanently takes the data directory out of service. Durable on return. Blocks.
@@ -28,8 +28,8 @@ impl Store {
     }
 
     /// Appends repair advice for the cluster's size to a description of corruption.
-    pub(crate) fn with_repair(&self, what: &str) -> String {
-        self.core.with_repair(what)
+    pub(crate) fn with_repair_advice(&self, what: &str) -> String {
+        self.core.with_repair_advice(what)
     }
 
     /// Returns the known state hashes in index order. The last one is the newest view's.
@@ -49,8 +49,8 @@ impl Store {
     }
 
     /// Records whether the log exceeds its size limit.
-    pub(crate) fn note_log_is_full(&self, is_full: bool) {
-        self.snapshots.kept_log.note_full(is_full);
+    pub(crate) fn set_log_full(&self, is_full: bool) {
+        self.snapshots.kept_log.set_full(is_full);
     }
 
     /// Returns the first and last index of the log. If the log is empty, the first is greater than the last.
@@ -83,7 +83,7 @@ impl Store {
     ///
     /// # Errors
     /// The disk failed, and the process must exit.
-    pub(crate) async fn note_committed(&self) -> Result<(), StoreError> {
+    pub(crate) async fn persist_committed(&self) -> Result<(), StoreError> {
         {
             let mut log = self.core.log();
             let committed = log.take_committed();

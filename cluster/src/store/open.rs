@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::changes::Changes;
 use super::core::Core;
 use super::directory::{Directory, DirectoryLock};
-use super::error::{MAKE_ROOM, StoreError, is_full};
+use super::error::{FREE_SPACE_ADVICE, StoreError, is_full};
 use super::flusher::{Counters, Failure, Flusher};
 use super::identity::NodeIdentity;
 use super::layout::{
@@ -36,7 +36,7 @@ use crate::wire::stored::{log_id_from_stored, stored_membership_from_stored};
 /// Timeout for reading the list of column families, which is only a few kilobytes.
 const LIST_COLUMNS_LIMIT: Duration = Duration::from_secs(20);
 /// Operator advice for a corrupt directory. The other nodes have all the data.
-const REBUILD: &str = "this node must not vote; remove it from the cluster and join again with an \
+const REBUILD_ADVICE: &str = "this node must not vote; remove it from the cluster and join again with an \
                        empty data directory";
 
 /// Opens a data directory, and also returns whether the directory was new.
@@ -48,7 +48,7 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     directory.check_format()?;
     directory.check_not_removed()?;
     directory.check_in_service()?;
-    directory.make_room();
+    directory.free_ballast_if_full();
     let snapshots = directory.snapshots();
     directory.check(fs::create_dir_all(&snapshots), "create its snapshots directory")?;
     step!(SnapshotFolderMade);
@@ -56,31 +56,31 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     let (database, names) = open_database(&directory, &columns, lock)?;
     let database = Arc::new(database);
     step!(DatabaseOpened);
-    let damaged = |error: StoreError| {
-        directory.refuse(format!("{}; if the disk is healthy, {REBUILD}", chain(&error)))
+    let corrupt = |error: StoreError| {
+        directory.error(format!("{}; if the disk is healthy, {REBUILD_ADVICE}", chain(&error)))
     };
     let (identity, mut synced, was_new) = identify(&directory, &database)?;
-    let position = recover_position(&database, &columns, &names).map_err(damaged)?;
-    let log = Log::load(&database, &synced.mark()).map_err(damaged)?;
+    let position = recover_position(&database, &columns, &names).map_err(corrupt)?;
+    let log = Log::load(&database, &synced.mark()).map_err(corrupt)?;
     check_synced(&directory, &database, &log, &synced)?;
-    check_state(&log, &position).map_err(damaged)?;
+    check_state(&log, &position).map_err(corrupt)?;
     // Consensus treats every entry that it finds as durable.
-    database.log.settle(synced.mark().log_end).map_err(damaged)?;
-    directory.check(synced.settle(), "write its `synced` file")?;
+    database.log.make_durable(synced.mark().log_end).map_err(corrupt)?;
+    directory.check(synced.make_durable(), "write its `synced` file")?;
     step!(MarkSettled);
     #[cfg(test)]
     crate::simulation::disk::synced(&database);
     if let Some(vote) = &log.vote {
         // The vote may exist only in the mark, which is overwritten once the log is synced.
-        write_vote(&database, vote).map_err(damaged)?;
+        write_vote(&database, vote).map_err(corrupt)?;
     }
-    remove_unfinished(&snapshots).map_err(damaged)?;
+    remove_unfinished(&snapshots).map_err(corrupt)?;
 
     let failure = Failure::new();
     let counters = Arc::new(Counters::default());
     let flushed = database.clone();
     let flusher = Flusher::start(synced, failure.clone(), counters.clone(), move || {
-        step!(HalfWritten, flushed.hand_over());
+        step!(HalfWritten, flushed.write_buffered());
         let synced = flushed.sync();
         #[cfg(test)]
         crate::simulation::disk::synced(&flushed);
@@ -89,8 +89,8 @@ pub(super) fn open(data_dir: &Path) -> Result<(Core, bool), StartError> {
     let flusher = directory.check(flusher, "start its flusher thread")?;
     let applied = position.applied.map_or(0, |id| id.index);
     let changes = Changes::all_at(applied);
-    let view = View::take(&database, position).map_err(damaged)?;
-    let version = cluster_version(&view).map_err(damaged)?;
+    let view = View::take(&database, position).map_err(corrupt)?;
+    let version = cluster_version(&view).map_err(corrupt)?;
     directory.check_cluster(version)?;
     directory.check(directory.mark_version(version), "write FORMAT")?;
     let core = Core {
@@ -124,9 +124,9 @@ fn list_columns(directory: &Directory, path: &Path) -> Result<Vec<String>, Start
     directory.check(reading, "start the thread that reads its column families")?;
     match listed.recv_timeout(LIST_COLUMNS_LIMIT) {
         Ok(names) => directory.check(names, "read its column families"),
-        Err(_) => Err(directory.refuse(format!(
+        Err(_) => Err(directory.error(format!(
             "could not read its column families within {} s: its MANIFEST is corrupt, or the disk \
-             is not responding; if the disk is healthy, {REBUILD}",
+             is not responding; if the disk is healthy, {REBUILD_ADVICE}",
             LIST_COLUMNS_LIMIT.as_secs()
         ))),
     }
@@ -142,16 +142,15 @@ pub(super) fn open_database(
     // RocksDB writes CURRENT when a new database is complete.
     let mut names = match path.join("CURRENT").try_exists() {
         Ok(true) => {
-            let damage = directory.check(manifest::damage(&path), "read its MANIFEST")?;
-            if let Some(damage) = damage {
-                return Err(
-                    directory.refuse(format!("{damage}; if the disk is healthy, {REBUILD}"))
-                );
+            let corruption = directory.check(manifest::corruption(&path), "read its MANIFEST")?;
+            if let Some(corruption) = corruption {
+                return Err(directory
+                    .error(format!("{corruption}; if the disk is healthy, {REBUILD_ADVICE}")));
             }
             list_columns(directory, &path)?
         }
         Ok(false) => Vec::new(),
-        Err(error) => return Err(directory.refuse(format!("could not access it: {error}"))),
+        Err(error) => return Err(directory.error(format!("could not access it: {error}"))),
     };
     for name in [DEFAULT, META] {
         if !names.iter().any(|other| other == name) {
@@ -161,14 +160,15 @@ pub(super) fn open_database(
     let descriptors = names.iter().map(|name| ColumnFamilyDescriptor::new(name, columns.of(name)));
     let db = Db::open_cf_descriptors(&options, &path, descriptors).map_err(|error| {
         if is_full(error.as_ref()) {
-            return directory.refuse(format!("could not open its database: {error}; {MAKE_ROOM}"));
+            return directory
+                .error(format!("could not open its database: {error}; {FREE_SPACE_ADVICE}"));
         }
-        directory.refuse(format!(
-            "could not open its database: {error}; if the disk is healthy, {REBUILD}"
+        directory.error(format!(
+            "could not open its database: {error}; if the disk is healthy, {REBUILD_ADVICE}"
         ))
     })?;
     let log = Segments::open(&directory.log()).map_err(|error| {
-        directory.refuse(format!("{}; if the disk is healthy, {REBUILD}", chain(&error)))
+        directory.error(format!("{}; if the disk is healthy, {REBUILD_ADVICE}", chain(&error)))
     })?;
     Ok((Database::new(db, log, lock), names))
 }
@@ -178,14 +178,14 @@ fn identify(
     directory: &Directory,
     database: &Database,
 ) -> Result<(NodeIdentity, SyncedFile, bool), StartError> {
-    let unreadable = |error: StoreError| directory.refuse(chain(&error));
+    let unreadable = |error: StoreError| directory.error(chain(&error));
     let path = directory.synced();
     if let Some(bytes) = database.meta(key::IDENTITY).map_err(unreadable)? {
         let identity = NodeIdentity::from_stored(&bytes).map_err(unreadable)?;
         let synced = SyncedFile::open(&path).map_err(|error| {
-            directory.refuse(format!(
+            directory.error(format!(
                 "could not read its `synced` file, which records this node's persisted votes and acks: \
-                 {error}; {REBUILD}"
+                 {error}; {REBUILD_ADVICE}"
             ))
         })?;
         return Ok((identity, synced, false));
@@ -199,7 +199,7 @@ fn identify(
         Ok(_) => {}
         Err(error)
             if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidData) => {}
-        Err(error) => return Err(directory.refuse(format!("could not read synced: {error}"))),
+        Err(error) => return Err(directory.error(format!("could not read synced: {error}"))),
     }
     let synced = directory.check(SyncedFile::create(&path), "create its `synced` file")?;
     directory.sync()?;
@@ -307,7 +307,7 @@ fn check_synced(
     }
     // The mark is a lower bound. Entries after it may belong to a torn tail, but must have no gaps.
     check_gapless(database, log, mark.log_end)
-        .map_err(|error| directory.refuse(format!("{}; {REBUILD}", chain(&error))))
+        .map_err(|error| directory.error(format!("{}; {REBUILD_ADVICE}", chain(&error))))
 }
 
 fn check_gapless(database: &Database, log: &Log, from: u64) -> Result<(), StoreError> {

@@ -25,7 +25,7 @@ pub(crate) struct PeerAcksFile {
 #[derive(Debug, Default)]
 pub(crate) struct LoadedPeerAcks {
     /// The other nodes' persisted votes and acks.
-    pub(crate) promises: Vec<proto::Promise>,
+    pub(crate) acks: Vec<proto::Promise>,
     /// Whether the file is a copy of the one that was written, which means that the data directory is too.
     pub(crate) is_copy: bool,
 }
@@ -38,15 +38,15 @@ impl PeerAcksFile {
         let mut bytes = vec![0; usize::try_from(file.metadata()?.len()).unwrap_or_default()];
         file.read_exact_at(&mut bytes, 0)?;
         let found = decode(&bytes).map_or_else(LoadedPeerAcks::default, |stored| LoadedPeerAcks {
-            promises: stored.promises,
+            acks: stored.promises,
             is_copy: stored.inode != inode,
         });
         Ok((Self { file, inode }, found))
     }
 
     /// Writes all records. Durable on return. Blocks.
-    pub(crate) fn write(&self, promises: Vec<proto::Promise>) -> io::Result<()> {
-        let body = proto::Promises { promises, inode: self.inode }.encode_to_vec();
+    pub(crate) fn write(&self, acks: Vec<proto::Promise>) -> io::Result<()> {
+        let body = proto::Promises { promises: acks, inode: self.inode }.encode_to_vec();
         let length = u32::try_from(body.len()).map_err(io::Error::other)?;
         let bytes = [&crc32c::crc32c(&body).to_be_bytes(), &length.to_be_bytes(), &*body].concat();
         self.file.write_all_at(&bytes, 0)?;
@@ -81,19 +81,19 @@ mod tests {
     fn records_survive_reopening_and_a_copied_file_is_detected() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("promises");
-        let promise = |node_id| proto::Promise { node_id, term: 3, acknowledged: None };
+        let ack = |node_id| proto::Promise { node_id, term: 3, acknowledged: None };
         let (file, found) = PeerAcksFile::open(&path).unwrap();
-        assert!(found.promises.is_empty() && !found.is_copy);
-        file.write(vec![promise(1), promise(2)]).unwrap();
-        file.write(vec![promise(1)]).unwrap();
+        assert!(found.acks.is_empty() && !found.is_copy);
+        file.write(vec![ack(1), ack(2)]).unwrap();
+        file.write(vec![ack(1)]).unwrap();
         let (_, found) = PeerAcksFile::open(&path).unwrap();
-        assert_eq!((found.promises, found.is_copy), (vec![promise(1)], false));
+        assert_eq!((found.acks, found.is_copy), (vec![ack(1)], false));
         let copy = directory.path().join("copy");
         std::fs::copy(&path, &copy).unwrap();
         assert!(PeerAcksFile::open(&copy).unwrap().1.is_copy);
         // A torn file yields no records.
         file.file.write_all_at(&[0xff], 9).unwrap();
         let (_, found) = PeerAcksFile::open(&path).unwrap();
-        assert!(found.promises.is_empty() && !found.is_copy);
+        assert!(found.acks.is_empty() && !found.is_copy);
     }
 }

@@ -25,17 +25,17 @@ use crate::blocking::blocking;
 /// How long a snapshot waits for RocksDB to flush automatically. Under load a memtable soon fills, and an
 /// early flush would add an SST file to compact. Under light load, this limit bounds the number of entries
 /// that are reapplied at startup.
-const PATIENCE: Duration = Duration::from_secs(5);
+const AUTO_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between checks of whether the rows are in SST files.
-const LOOK_PAUSE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Whether RocksDB is given time to flush rows automatically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FlushMode {
-    /// Wait up to [`PATIENCE`] before requesting a flush.
-    Patient,
+    /// Wait up to [`AUTO_FLUSH_TIMEOUT`] before requesting a flush.
+    Deferred,
     /// Request a flush immediately.
-    AtOnce,
+    Immediate,
 }
 
 /// Decides when applied rows are flushed to SST files.
@@ -45,7 +45,7 @@ pub(super) struct Persistence {
     pub generation: tokio::sync::Mutex<()>,
     pub turns: FlushStagger,
     /// Canceled when the node stops, which makes snapshot builders flush without waiting.
-    pub ending: CancellationToken,
+    pub stopping: CancellationToken,
 }
 
 impl Persistence {
@@ -53,7 +53,7 @@ impl Persistence {
         Self {
             generation: Default::default(),
             turns: FlushStagger::new(),
-            ending: Default::default(),
+            stopping: Default::default(),
         }
     }
 }
@@ -63,19 +63,22 @@ pub(super) async fn persisted_up_to(
     core: &Arc<Core>,
     persistence: &Arc<Persistence>,
     index: u64,
-    pace: FlushMode,
+    flush_mode: FlushMode,
 ) -> Result<(), StoreError> {
-    let Persistence { generation, ending, .. } = &**persistence;
+    let Persistence { generation, stopping, .. } = &**persistence;
     let mut waited = Duration::ZERO;
     while core.database.persisted()? < index {
-        if pace == FlushMode::AtOnce || waited >= PATIENCE || ending.is_cancelled() {
+        if flush_mode == FlushMode::Immediate
+            || waited >= AUTO_FLUSH_TIMEOUT
+            || stopping.is_cancelled()
+        {
             let _guard = generation.lock().await;
             let (core, persistence) = (core.clone(), persistence.clone());
             let persisted = blocking(move || persist(&core, &persistence, index));
             return persisted.await.map_err(|_| StoreError::Panicked("the memtable flush task"))?;
         }
-        ending.run_until_cancelled(tokio::time::sleep(LOOK_PAUSE)).await;
-        waited += LOOK_PAUSE;
+        stopping.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await;
+        waited += POLL_INTERVAL;
     }
     Ok(())
 }
@@ -85,7 +88,7 @@ fn persist(core: &Core, persistence: &Persistence, index: u64) -> Result<(), Sto
     if core.database.persisted()? >= index {
         return Ok(());
     }
-    core.database.write_out(core.view().position().generation, true)?;
+    core.database.flush_memtables(core.view().position().generation, true)?;
     persistence.turns.begin();
     step!(RowsPersisted);
     Ok(())

@@ -28,20 +28,20 @@ impl CorruptionSignal {
     }
 
     /// Records corruption. Only the first report is kept.
-    pub(super) fn note(&self, what: impl Into<String>) {
-        self.0.send_if_modified(|noted| {
-            let first = noted.is_none();
+    pub(super) fn record(&self, what: impl Into<String>) {
+        self.0.send_if_modified(|current| {
+            let first = current.is_none();
             if first {
-                *noted = Some(what.into());
+                *current = Some(what.into());
             }
             first
         });
     }
 
     /// Records a RocksDB error that reports corruption, and ignores other errors.
-    pub(super) fn note_if_corrupt(&self, doing: &str, error: &rocksdb::Error) {
+    pub(super) fn record_if_corrupt(&self, doing: &str, error: &rocksdb::Error) {
         if error.kind() == rocksdb::ErrorKind::Corruption {
-            self.note(format!("could not {doing}: {error}"));
+            self.record(format!("could not {doing}: {error}"));
         }
     }
 
@@ -56,10 +56,10 @@ impl Directory {
         match fs::read_to_string(self.out_of_service()) {
             Ok(reason) => {
                 let reason = reason.trim();
-                Err(self.refuse(format!("it was taken out of service: {reason}")))
+                Err(self.error(format!("it was taken out of service: {reason}")))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(self.refuse(format!("could not read OUT-OF-SERVICE: {error}"))),
+            Err(error) => Err(self.error(format!("could not read OUT-OF-SERVICE: {error}"))),
         }
     }
 

@@ -17,26 +17,26 @@ const FOLDER: &str = "removed";
 ///
 /// # Errors
 /// Another process is using the directory, or a file system operation failed.
-pub(crate) fn put_aside(data_dir: &Path) -> Result<(), StartError> {
+pub(crate) fn move_aside(data_dir: &Path) -> Result<(), StartError> {
     let directory = Directory::create(data_dir)?;
     let _lock = directory.lock()?;
     let Err(StartError::Removed { reason, .. }) = directory.check_not_removed() else {
         return Ok(());
     };
     directory.check_finished()?;
-    let aside = data_dir.join(FOLDER);
-    directory.check(move_parts(&directory, &aside), "move the removed node's data aside")?;
-    tracing::info!(kept_in = %aside.display(), "{reason}; starting a new node in its data directory");
+    let destination = data_dir.join(FOLDER);
+    directory.check(move_parts(&directory, &destination), "move the removed node's data aside")?;
+    tracing::info!(kept_in = %destination.display(), "{reason}; starting a new node in its data directory");
     Ok(())
 }
 
-fn move_parts(directory: &Directory, aside: &Path) -> io::Result<()> {
-    fs::create_dir_all(aside)?;
+fn move_parts(directory: &Directory, destination: &Path) -> io::Result<()> {
+    fs::create_dir_all(destination)?;
     let parts = [
         directory.database(),
         directory.log(),
         directory.synced(),
-        directory.promises(),
+        directory.peer_acks(),
         directory.out_of_service(),
         // The removal marker is moved last, so that the next startup finishes the move after a crash.
         directory.root().join(REMOVED),
@@ -45,12 +45,12 @@ fn move_parts(directory: &Directory, aside: &Path) -> io::Result<()> {
         if !part.try_exists()? {
             continue;
         }
-        let target = aside.join(part.file_name().unwrap_or_default());
+        let target = destination.join(part.file_name().unwrap_or_default());
         if target.is_dir() {
             fs::remove_dir_all(&target)?;
         }
         fs::rename(part, target)?;
-        sync_directory(aside)?;
+        sync_directory(destination)?;
         sync_directory(directory.root())?;
     }
     Ok(())

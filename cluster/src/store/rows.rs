@@ -22,7 +22,7 @@ const ROW_BYTES: usize = 64;
 
 /// Whether rows of a space are worth caching. `apply` doesn't read appended rows back, and looks up
 /// some other rows only to confirm their absence.
-fn is_read_again(space: u8) -> bool {
+fn is_cacheable(space: u8) -> bool {
     const APPENDED: [u8; 6] = [
         Space::Audit.byte(),
         Space::Journal.byte(),
@@ -63,11 +63,11 @@ enum First {
 impl RowCache {
     /// Caches a row that was written or read.
     pub(super) fn keep(&mut self, key: Vec<u8>, value: Option<Vec<u8>>) {
-        if !key.first().is_some_and(|space| is_read_again(*space)) {
+        if !key.first().is_some_and(|space| is_cacheable(*space)) {
             return;
         }
         if key.first() == Some(&Space::IdempotencyExpiry.byte()) {
-            return self.note_expiry(key, value.is_some());
+            return self.record_expiry(key, value.is_some());
         }
         self.old.remove(&key);
         let bytes = value.as_ref().map_or(0, Vec::len);
@@ -83,8 +83,8 @@ impl RowCache {
         self.young.insert(key, value);
     }
 
-    fn note_expiry(&mut self, key: Vec<u8>, there: bool) {
-        self.first_expiry = match (std::mem::take(&mut self.first_expiry), there) {
+    fn record_expiry(&mut self, key: Vec<u8>, exists: bool) {
+        self.first_expiry = match (std::mem::take(&mut self.first_expiry), exists) {
             (First::None, true) => First::At(key),
             (First::At(first), true) => First::At(first.min(key)),
             (First::At(first), false) if first != key => First::At(first),
@@ -99,14 +99,14 @@ impl RowCache {
     }
 
     /// Passes the value to `see`. Returns whether the row exists, or `None` on a cache miss.
-    fn look(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Option<bool> {
+    fn lookup(&mut self, key: &[u8], see: &mut dyn FnMut(&[u8])) -> Option<bool> {
         if let Some(value) = self.young.get(key) {
             return Some(value.as_deref().map(see).is_some());
         }
         let (key, value) = self.old.remove_entry(key)?;
-        let there = value.as_deref().map(see).is_some();
+        let exists = value.as_deref().map(see).is_some();
         self.keep(key, value);
-        Some(there)
+        Some(exists)
     }
 }
 
@@ -129,7 +129,7 @@ impl Reader for CachedView<'_> {
         key: &[u8],
         see: &mut dyn FnMut(&[u8]),
     ) -> Result<bool, ReadError> {
-        if !is_read_again(space.byte()) {
+        if !is_cacheable(space.byte()) {
             return self.view.look(space, key, see);
         }
         let mut rows = self.rows.borrow_mut();
@@ -137,17 +137,17 @@ impl Reader for CachedView<'_> {
         wanted.clear();
         wanted.push(space.byte());
         wanted.extend_from_slice(key);
-        if let Some(there) = rows.look(&wanted, see) {
+        if let Some(exists) = rows.lookup(&wanted, see) {
             rows.wanted = wanted;
-            return Ok(there);
+            return Ok(exists);
         }
         let mut value = None;
-        let there = self.view.look_full(space, &wanted, &mut |bytes| {
+        let exists = self.view.lookup_full_key(space, &wanted, &mut |bytes| {
             see(bytes);
             value = Some(bytes.to_vec());
         })?;
         rows.keep(wanted, value);
-        Ok(there)
+        Ok(exists)
     }
 
     fn scan(
@@ -193,8 +193,8 @@ mod tests {
 
     fn get(rows: &mut RowCache, key: &[u8]) -> Option<Option<Vec<u8>>> {
         let mut value = None;
-        let there = rows.look(key, &mut |bytes| value = Some(bytes.to_vec()))?;
-        assert_eq!(there, value.is_some());
+        let exists = rows.lookup(key, &mut |bytes| value = Some(bytes.to_vec()))?;
+        assert_eq!(exists, value.is_some());
         Some(value)
     }
 

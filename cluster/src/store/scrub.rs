@@ -34,7 +34,7 @@ pub(crate) struct ScrubStats {
 #[derive(Debug)]
 pub(crate) enum ScrubFailure {
     /// The stored data is corrupt.
-    Damaged(String),
+    Corrupt(String),
     /// The disk failed.
     Failed(StoreError),
     /// The pass was canceled.
@@ -46,24 +46,24 @@ pub(crate) struct ScrubThrottle<'p> {
     bytes_per_second: u64,
     stop: &'p (dyn Fn() -> bool + Sync),
     bytes: u64,
-    unpaid: u64,
+    unthrottled_bytes: u64,
     begin: Instant,
 }
 
 impl<'p> ScrubThrottle<'p> {
     pub(crate) fn new(bytes_per_second: u64, stop: &'p (dyn Fn() -> bool + Sync)) -> Self {
         let bytes_per_second = bytes_per_second.max(1);
-        Self { bytes_per_second, stop, bytes: 0, unpaid: 0, begin: Instant::now() }
+        Self { bytes_per_second, stop, bytes: 0, unthrottled_bytes: 0, begin: Instant::now() }
     }
 
     /// Counts bytes read, and sleeps to stay within the rate limit.
     fn read(&mut self, bytes: u64) -> Result<(), ScrubFailure> {
         self.bytes += bytes;
-        self.unpaid += bytes;
-        if self.unpaid < PACE_BYTES {
+        self.unthrottled_bytes += bytes;
+        if self.unthrottled_bytes < PACE_BYTES {
             return Ok(());
         }
-        self.unpaid = 0;
+        self.unthrottled_bytes = 0;
         let due = Duration::from_secs_f64(self.bytes as f64 / self.bytes_per_second as f64);
         while let Some(early) = due.checked_sub(self.begin.elapsed()).filter(|d| !d.is_zero()) {
             if (self.stop)() {
@@ -77,18 +77,21 @@ impl<'p> ScrubThrottle<'p> {
 
 impl Store {
     /// Reads all stored data once. Blocks until the pass is complete.
-    pub(crate) fn scrub(&self, pace: &mut ScrubThrottle<'_>) -> Result<ScrubStats, ScrubFailure> {
+    pub(crate) fn scrub(
+        &self,
+        throttle: &mut ScrubThrottle<'_>,
+    ) -> Result<ScrubStats, ScrubFailure> {
         let mut done = ScrubStats::default();
-        self.scrub_state(pace, &mut done)?;
-        self.scrub_log(pace, &mut done)?;
+        self.scrub_state(throttle, &mut done)?;
+        self.scrub_log(throttle, &mut done)?;
         self.scrub_meta()?;
-        done.bytes = pace.bytes;
+        done.bytes = throttle.bytes;
         Ok(done)
     }
 
     fn scrub_state(
         &self,
-        pace: &mut ScrubThrottle<'_>,
+        throttle: &mut ScrubThrottle<'_>,
         done: &mut ScrubStats,
     ) -> Result<(), ScrubFailure> {
         let view = self.view();
@@ -104,7 +107,7 @@ impl Store {
                 };
                 sums.add(space, &key[1..], value);
                 done.rows += 1;
-                if let Err(stopped) = pace.read((key.len() + value.len()) as u64) {
+                if let Err(stopped) = throttle.read((key.len() + value.len()) as u64) {
                     ended = Some(stopped);
                     return Err(StoreError::Panicked("nothing; the pass"));
                 }
@@ -118,7 +121,7 @@ impl Store {
         let (kept, found) = (view.position().hash.digest(), sums.digest());
         if kept != found {
             let index = view.applied_index();
-            return Err(ScrubFailure::Damaged(format!(
+            return Err(ScrubFailure::Corrupt(format!(
                 "the rows of the state at index {index} give the hash {found}, not {kept} as applied"
             )));
         }
@@ -127,13 +130,13 @@ impl Store {
 
     fn scrub_log(
         &self,
-        pace: &mut ScrubThrottle<'_>,
+        throttle: &mut ScrubThrottle<'_>,
         done: &mut ScrubStats,
     ) -> Result<(), ScrubFailure> {
-        for segment in self.core.database.log.whole().map_err(failed)? {
+        for segment in self.core.database.log.expected_segments().map_err(failed)? {
             let (entries, bytes) = segment.check().map_err(failed)?;
             done.log_entries += entries;
-            pace.read(bytes)?;
+            throttle.read(bytes)?;
         }
         Ok(())
     }
@@ -151,14 +154,14 @@ impl Store {
 }
 
 fn failed(error: StoreError) -> ScrubFailure {
-    let is_damage = error.is_damage() || matches!(error, StoreError::Decode { .. });
-    if is_damage { ScrubFailure::Damaged(chain(&error)) } else { ScrubFailure::Failed(error) }
+    let is_corrupt = error.is_corruption() || matches!(error, StoreError::Decode { .. });
+    if is_corrupt { ScrubFailure::Corrupt(chain(&error)) } else { ScrubFailure::Failed(error) }
 }
 
 #[cfg(test)]
 impl Store {
-    /// Injects a row into the state without a command. With `honest`, the state hash includes the row.
-    pub(crate) fn plant_row(&self, key: &[u8], value: &[u8], honest: bool) {
+    /// Injects a row into the state without a command. With `updates_hash`, the state hash includes the row.
+    pub(crate) fn inject_row(&self, key: &[u8], value: &[u8], updates_hash: bool) {
         use super::layout::{key as meta_key, state_column};
         use super::view::full_key;
         let core = &self.core;
@@ -166,7 +169,7 @@ impl Store {
         let mut batch = rocksdb::WriteBatch::default();
         let column = state_column(Space::Peer.family(), position.generation);
         batch.put_cf(&core.database.column(&column).unwrap(), full_key(Space::Peer, key), value);
-        if honest {
+        if updates_hash {
             position.hash.add(Space::Peer, key, value);
             let hash = peat_gateway_state::codec::encode(&position.hash);
             batch.put_cf(&core.database.column(META).unwrap(), meta_key::STATE_HASH, hash);

@@ -98,7 +98,7 @@ impl Directory {
     }
 
     /// Deletes the ballast on a nearly full disk, so that the database can be opened.
-    pub(super) fn make_room(&self) {
+    pub(super) fn free_ballast_if_full(&self) {
         let Ok(ballast) = fs::metadata(self.ballast()) else { return };
         let root = self.root();
         if measure(root).is_ok_and(|space| space.free_bytes < ballast.len())

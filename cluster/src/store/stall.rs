@@ -73,14 +73,14 @@ impl SyncWatch {
         let begin = Instant::now();
         let result = sync();
         let took = begin.elapsed().as_micros() as u64;
-        let place = BOUNDS_MICROSECONDS.iter().position(|bound| took <= *bound);
-        self.counts[place.unwrap_or(BOUNDS_MICROSECONDS.len())].fetch_add(1, Ordering::Relaxed);
+        let bucket = BOUNDS_MICROSECONDS.iter().position(|bound| took <= *bound);
+        self.counts[bucket.unwrap_or(BOUNDS_MICROSECONDS.len())].fetch_add(1, Ordering::Relaxed);
         self.sum_microseconds.fetch_add(took, Ordering::Relaxed);
         result
     }
 
     /// Returns how long the flusher's current work has taken; `None` while the flusher is idle.
-    pub(crate) fn under_way(&self) -> Option<Duration> {
+    pub(crate) fn in_flight(&self) -> Option<Duration> {
         let since_ms = self.since.load(Ordering::Acquire).checked_sub(1)?;
         Some(self.start.elapsed().saturating_sub(Duration::from_millis(since_ms)))
     }
@@ -149,13 +149,13 @@ mod tests {
     #[test]
     fn only_in_flight_work_counts_and_nested_work_counts_from_the_outermost_start() {
         let watch = SyncWatch::default();
-        assert_eq!(watch.under_way(), None);
+        assert_eq!(watch.in_flight(), None);
         let outer = watch.enter();
         std::thread::sleep(Duration::from_millis(5));
         drop(watch.enter());
-        assert!(watch.under_way().unwrap() >= Duration::from_millis(4));
+        assert!(watch.in_flight().unwrap() >= Duration::from_millis(4));
         drop(outer);
-        assert_eq!(watch.under_way(), None);
+        assert_eq!(watch.in_flight(), None);
     }
 
     #[test]

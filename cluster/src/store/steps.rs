@@ -22,7 +22,7 @@ pub(super) use step;
 macro_rules! fault {
     ($name:ident, $doing:expr) => {
         #[cfg(test)]
-        if $crate::store::steps::is_planted(stringify!($name)) {
+        if $crate::store::steps::is_injected(stringify!($name)) {
             $doing
         }
     };
@@ -30,7 +30,7 @@ macro_rules! fault {
 pub(super) use fault;
 
 #[cfg(test)]
-pub(super) use registry::{FAULT, KILL_AT, Step, hits, is_planted, reached};
+pub(super) use registry::{FAULT, KILL_AT, Step, hits, is_injected, reached};
 
 #[cfg(test)]
 mod registry {
@@ -101,9 +101,9 @@ mod registry {
         HITS.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(in crate::store) fn is_planted(fault: &str) -> bool {
-        static PLANTED: OnceLock<Option<String>> = OnceLock::new();
-        PLANTED.get_or_init(|| std::env::var(FAULT).ok()).as_deref() == Some(fault)
+    pub(in crate::store) fn is_injected(fault: &str) -> bool {
+        static INJECTED: OnceLock<Option<String>> = OnceLock::new();
+        INJECTED.get_or_init(|| std::env::var(FAULT).ok()).as_deref() == Some(fault)
     }
 
     fn parse(text: &str) -> (Step, u64) {

@@ -112,7 +112,7 @@ impl SyncedFile {
 
     /// Rewrites and syncs the mark that was read. The previous process may have exited before its
     /// sync, and after a failed sync the kernel treats unwritten pages as clean.
-    pub(super) fn settle(&mut self) -> io::Result<()> {
+    pub(super) fn make_durable(&mut self) -> io::Result<()> {
         self.record(self.mark)?;
         self.sync()
     }

@@ -24,10 +24,10 @@ impl Tap {
     ///
     /// The rows are `None` on the first call, after a snapshot install, and if too many rows were written.
     pub fn look(&self) -> (View, Option<Touched>) {
-        let mut notes = self.applier.tap.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut changes = self.applier.tap.lock().unwrap_or_else(PoisonError::into_inner);
         let view = self.core.view();
         let through = view.applied_index();
-        let old = notes.replace(TapChanges {
+        let old = changes.replace(TapChanges {
             depth: Arc::downgrade(&self.depth),
             through,
             touched: Touched::new(),

@@ -31,11 +31,11 @@ impl TapChanges {
         for (space, key, _) in rows {
             let Some(texts) = depth(*space) else { continue };
             let prefix = codec::leading_texts(key, texts);
-            let noted = self.touched.entry(*space).or_default();
-            if !noted.contains(prefix) {
-                noted.insert(prefix.to_vec());
+            let prefixes = self.touched.entry(*space).or_default();
+            if !prefixes.contains(prefix) {
+                prefixes.insert(prefix.to_vec());
             }
-            if noted.len() > PREFIXES_MAX {
+            if prefixes.len() > PREFIXES_MAX {
                 return None;
             }
         }

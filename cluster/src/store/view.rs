@@ -90,7 +90,7 @@ impl View {
     }
 
     /// Looks up a row by its full key and passes its value to `see`. Returns whether the row exists.
-    pub(super) fn look_full(
+    pub(super) fn lookup_full_key(
         &self,
         space: Space,
         key: &[u8],
@@ -105,7 +105,7 @@ impl View {
     /// Corruption takes the node out of service even if the reader ignores the error.
     fn failed(&self, space: Space, source: rocksdb::Error) -> ReadError {
         let doing = format!("read a {} row", space.name());
-        self.inner.rows.borrow_owner().damage.note_if_corrupt(&doing, &source);
+        self.inner.rows.borrow_owner().corruption.record_if_corrupt(&doing, &source);
         ReadError::Store { space: space.name(), source: Box::new(source) }
     }
 
@@ -146,7 +146,7 @@ impl Reader for View {
         key: &[u8],
         see: &mut dyn FnMut(&[u8]),
     ) -> Result<bool, ReadError> {
-        self.look_full(space, &full_key(space, key), see)
+        self.lookup_full_key(space, &full_key(space, key), see)
     }
 
     fn scan(

@@ -69,7 +69,7 @@ pub(crate) fn removed_status(node: u64) -> Status {
 }
 
 /// Minimum interval between identical log messages. Rejected calls arrive many times per second.
-const NOTICE_INTERVAL: Duration = Duration::from_secs(30);
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Rate-limits a log message.
 #[derive(Debug, Default)]
@@ -79,7 +79,7 @@ impl LogRateLimiter {
     /// Whether the message may be logged now. Returns `true` at most once per interval.
     pub(crate) fn due(&self) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let due = last.is_none_or(|last| last.elapsed() >= NOTICE_INTERVAL);
+        let due = last.is_none_or(|last| last.elapsed() >= LOG_INTERVAL);
         if due {
             *last = Some(Instant::now());
         }
@@ -229,10 +229,10 @@ mod tests {
         let call = address(&caller, 2, ()).expect("addressed");
         assert_eq!(admission(2, cluster).check(call.metadata()).expect("admitted"), 1);
         for other in [admission(3, cluster), admission(2, Some([8; 16])), admission(2, None)] {
-            let refused = other.check(call.metadata()).expect_err("rejected");
-            assert_eq!(refused.code(), Code::FailedPrecondition);
+            let error = other.check(call.metadata()).expect_err("rejected");
+            assert_eq!(error.code(), Code::FailedPrecondition);
             let expected = other.identity.cluster_id().filter(|own| Some(*own) != cluster);
-            assert_eq!(foreign_cluster(&refused), expected.map(hex::encode).as_deref());
+            assert_eq!(foreign_cluster(&error), expected.map(hex::encode).as_deref());
         }
         let bare = tonic::Request::new(());
         assert!(admission(2, cluster).check(bare.metadata()).is_err());
@@ -250,12 +250,12 @@ mod tests {
         let from_1 = address(&Identity::new(1, cluster), 2, ()).expect("addressed");
         assert!(admission.check(from_1.metadata()).is_ok());
         retired.replace([1].into());
-        let refused = admission.check(from_1.metadata()).expect_err("rejected");
-        assert_eq!((removed_node(&refused), reached_node(&refused)), (Some(1), None));
-        assert!(refused.message().contains("cluster join"), "{refused}");
+        let error = admission.check(from_1.metadata()).expect_err("rejected");
+        assert_eq!((removed_node(&error), reached_node(&error)), (Some(1), None));
+        assert!(error.message().contains("cluster join"), "{error}");
         let lost = address(&Identity::new(4, cluster), 3, ()).expect("addressed");
-        let refused = admission.check(lost.metadata()).expect_err("rejected");
-        assert_eq!((removed_node(&refused), reached_node(&refused)), (None, Some(2)));
+        let error = admission.check(lost.metadata()).expect_err("rejected");
+        assert_eq!((removed_node(&error), reached_node(&error)), (None, Some(2)));
     }
 
     #[test]
@@ -263,8 +263,8 @@ mod tests {
         let identity = Arc::new(Identity::new(2, Some([7; 16])));
         let call = address(&identity, 2, ()).expect("addressed");
         let admission = Admission::new(identity, Arc::default(), Arc::new(Health::new()));
-        let refused = admission.check(call.metadata()).expect_err("rejected");
-        assert!(refused.message().contains("copies of one data directory"), "{refused}");
+        let error = admission.check(call.metadata()).expect_err("rejected");
+        assert!(error.message().contains("copies of one data directory"), "{error}");
     }
 
     #[test]

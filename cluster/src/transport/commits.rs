@@ -37,7 +37,7 @@ pub(crate) struct SentCommitIndex(Arc<Positions>);
 struct Positions {
     /// The highest commit index sent to any follower, which bounds the index that followers can
     /// have applied.
-    told: AtomicU64,
+    sent: AtomicU64,
     /// Commits up to this index are sent without delay.
     needed: AtomicU64,
     more_needed: Arc<Notify>,
@@ -45,12 +45,12 @@ struct Positions {
 
 impl SentCommitIndex {
     pub(crate) fn index(&self) -> u64 {
-        self.0.told.load(Ordering::SeqCst)
+        self.0.sent.load(Ordering::SeqCst)
     }
 
     /// Records a request's commit index before the request is sent.
-    pub(super) fn note(&self, request: &Append) {
-        self.0.told.fetch_max(committed(request), Ordering::SeqCst);
+    pub(super) fn record(&self, request: &Append) {
+        self.0.sent.fetch_max(committed(request), Ordering::SeqCst);
     }
 
     /// Sends commits up to `index` without the usual delay, because a follower is waiting.
@@ -72,7 +72,7 @@ fn committed(request: &Append) -> u64 {
 /// redundant.
 pub(super) struct PiggybackCommits<S: Stream> {
     requests: Fuse<S>,
-    told: SentCommitIndex,
+    sent: SentCommitIndex,
     held: Option<Held>,
     /// One timer serves many held requests, most of which are superseded before their deadline.
     timer: Pin<Box<Sleep>>,
@@ -85,9 +85,9 @@ struct Held {
 }
 
 impl<S: Stream> PiggybackCommits<S> {
-    pub(super) fn new(requests: S, told: SentCommitIndex) -> Self {
+    pub(super) fn new(requests: S, sent: SentCommitIndex) -> Self {
         let requests = requests.fuse();
-        Self { requests, told, held: None, timer: Box::pin(sleep(Duration::ZERO)) }
+        Self { requests, sent, held: None, timer: Box::pin(sleep(Duration::ZERO)) }
     }
 
     fn hold(&mut self, request: Append) {
@@ -98,7 +98,7 @@ impl<S: Stream> PiggybackCommits<S> {
                 let until = Instant::now() + HOLD;
                 // The subscription precedes the check in `poll_release`, so no call of `SentCommitIndex::need`
                 // is missed.
-                let needed = Box::pin(self.told.0.more_needed.clone().notified_owned());
+                let needed = Box::pin(self.sent.0.more_needed.clone().notified_owned());
                 self.held = Some(Held { request, until, needed });
                 if self.timer.is_elapsed() {
                     self.timer.as_mut().reset(until);
@@ -111,12 +111,12 @@ impl<S: Stream> PiggybackCommits<S> {
     fn poll_release(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let Some(held) = &mut self.held else { return Poll::Pending };
         while held.needed.as_mut().poll(context).is_ready() {
-            if self.told.is_needed(&held.request) {
+            if self.sent.is_needed(&held.request) {
                 return Poll::Ready(());
             }
-            held.needed.set(self.told.0.more_needed.clone().notified_owned());
+            held.needed.set(self.sent.0.more_needed.clone().notified_owned());
         }
-        if self.told.is_needed(&held.request) {
+        if self.sent.is_needed(&held.request) {
             return Poll::Ready(());
         }
         while self.timer.as_mut().poll(context).is_ready() {
@@ -181,9 +181,9 @@ mod tests {
     fn stream() -> (mpsc::Sender<Append>, SentCommitIndex, PiggybackCommits<ReceiverStream<Append>>)
     {
         let (sender, requests) = mpsc::channel(10);
-        let told = SentCommitIndex::default();
-        let sent = PiggybackCommits::new(ReceiverStream::new(requests), told.clone());
-        (sender, told, sent)
+        let commit_index = SentCommitIndex::default();
+        let sent = PiggybackCommits::new(ReceiverStream::new(requests), commit_index.clone());
+        (sender, commit_index, sent)
     }
 
     #[tokio::test(start_paused = true)]
@@ -192,31 +192,34 @@ mod tests {
         for (entries, committed) in [(0, 4), (0, 5), (2, 5), (0, 7)] {
             requests.send(request(entries, committed)).await.unwrap();
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         let first = sent.next().await.unwrap();
         assert_eq!(
-            (first.entries.len(), committed(&first), begun.elapsed()),
+            (first.entries.len(), committed(&first), started.elapsed()),
             (2, 5, Duration::ZERO)
         );
         let second = sent.next().await.unwrap();
         assert_eq!((second.entries.len(), committed(&second)), (0, 7));
-        assert!((HOLD..HOLD * 2).contains(&begun.elapsed()), "{:?}", begun.elapsed());
+        assert!((HOLD..HOLD * 2).contains(&started.elapsed()), "{:?}", started.elapsed());
     }
 
     #[tokio::test(start_paused = true)]
     async fn commit_index_that_a_follower_needs_is_sent_immediately() {
-        let (requests, told, mut sent) = stream();
+        let (requests, commit_index, mut sent) = stream();
         requests.send(request(0, 7)).await.unwrap();
-        let begun = Instant::now();
-        let (next, ()) = tokio::join!(sent.next(), async { told.need(7) });
-        assert_eq!((committed(&next.unwrap()), begun.elapsed()), (7, Duration::ZERO));
+        let started = Instant::now();
+        let (next, ()) = tokio::join!(sent.next(), async { commit_index.need(7) });
+        assert_eq!((committed(&next.unwrap()), started.elapsed()), (7, Duration::ZERO));
         // An index may be needed before its request arrives; newer requests still wait.
-        told.need(8);
+        commit_index.need(8);
         requests.send(request(0, 8)).await.unwrap();
-        assert_eq!((committed(&sent.next().await.unwrap()), begun.elapsed()), (8, Duration::ZERO));
+        assert_eq!(
+            (committed(&sent.next().await.unwrap()), started.elapsed()),
+            (8, Duration::ZERO)
+        );
         requests.send(request(0, 9)).await.unwrap();
         assert_eq!(committed(&sent.next().await.unwrap()), 9);
-        assert!(begun.elapsed() >= HOLD);
+        assert!(started.elapsed() >= HOLD);
     }
 
     #[tokio::test(start_paused = true)]
@@ -228,8 +231,8 @@ mod tests {
                 |next| async move { Some((next?, None)) },
             );
         let mut sent = PiggybackCommits::new(Box::pin(once), SentCommitIndex::default());
-        let begun = Instant::now();
+        let started = Instant::now();
         assert!(sent.next().await.is_some() && sent.next().await.is_none());
-        assert_eq!(begun.elapsed(), Duration::ZERO);
+        assert_eq!(started.elapsed(), Duration::ZERO);
     }
 }

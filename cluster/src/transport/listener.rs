@@ -23,7 +23,7 @@ use crate::error::StartError;
 /// Maximum number of concurrent handshakes. Further connections wait in the kernel's backlog.
 const HANDSHAKES_MAX: usize = 1_024;
 /// Delay after a failed accept, for example when out of file descriptors, to avoid a busy loop.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Binds the peer listener. Without TLS it binds to loopback only.
 ///
@@ -49,10 +49,10 @@ pub(crate) fn connections(
 ) -> impl Stream<Item = io::Result<PeerConnection>> {
     let (made, waiting) = mpsc::channel(1);
     tokio::spawn(async move {
-        let places = Arc::new(Semaphore::new(HANDSHAKES_MAX));
+        let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
         tokio::select! {
             () = cut.cancelled() => {}
-            () = accept(listener, certificates, places, made, &cut) => {}
+            () = accept(listener, certificates, permits, made, &cut) => {}
         }
     });
     ReceiverStream::new(waiting).map(Ok)
@@ -62,12 +62,12 @@ pub(crate) fn connections(
 async fn accept(
     listener: TcpListener,
     certificates: Option<Arc<PeerCertificates>>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     made: mpsc::Sender<PeerConnection>,
     cut: &CancellationToken,
 ) {
     while !made.is_closed() {
-        let Ok(place) = places.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let accepted = listener.accept().await;
         let accepted =
             accepted.and_then(|(stream, from)| stream.set_nodelay(true).map(|()| (stream, from)));
@@ -75,13 +75,13 @@ async fn accept(
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "could not accept a peer's connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
         let (certificates, made, cut) = (certificates.clone(), made.clone(), cut.clone());
         tokio::spawn(async move {
-            let _place = place;
+            let _permit = permit;
             let stream = match certificates {
                 None => PeerStream::Plain(stream),
                 Some(certificates) => match certificates.accept(stream).await {

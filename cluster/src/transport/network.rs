@@ -25,7 +25,7 @@ use super::peer_acks::{Follower, PeerAcks};
 use super::peers::{Lane, Peer, Peers};
 use super::snapshot;
 #[cfg(any(test, feature = "mutants"))]
-use crate::bugs::{Bug, SENT_MAX, answers_when_sent, planted};
+use crate::bugs::{Bug, SENT_MAX, ack_when_sent, planted};
 use crate::raft::{Member, TypeConfig, Vote};
 use crate::store::SnapshotData;
 use crate::wire::rpc;
@@ -35,13 +35,13 @@ const STREAM_OPEN_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Delay before reopening an append stream to a node that was unreachable.
 ///
 /// Kept short, because a node that has come back needs entries before its election timeout expires.
-const REOPEN_PAUSE: Duration = Duration::from_millis(50);
+const REOPEN_DELAY: Duration = Duration::from_millis(50);
 /// How long to wait for a follower's response to an append before the stream is considered broken.
 ///
 /// Longer than a slow disk needs. Keepalives detect a dead connection sooner.
-const APPEND_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const APPEND_RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often an append stream checks for an overdue response.
-const APPEND_ANSWER_CHECK: Duration = Duration::from_secs(1);
+const APPEND_RESPONSE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 type StreamAppendStream<'s> =
     BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
@@ -49,31 +49,39 @@ type StreamAppendStream<'s> =
 /// Creates the clients through which openraft calls other nodes.
 pub(crate) struct Network {
     peers: Arc<Peers>,
-    told: SentCommitIndex,
-    promises: PeerAcks,
+    sent_commit: SentCommitIndex,
+    peer_acks: PeerAcks,
 }
 
 impl Network {
     pub(crate) fn new(peers: Arc<Peers>) -> Self {
-        Self { peers, told: SentCommitIndex::default(), promises: PeerAcks::default() }
+        Self { peers, sent_commit: SentCommitIndex::default(), peer_acks: PeerAcks::default() }
     }
 
     /// Returns the shared record of the commit index that the clients send.
-    pub(crate) fn told(&self) -> SentCommitIndex {
-        self.told.clone()
+    pub(crate) fn sent_commit(&self) -> SentCommitIndex {
+        self.sent_commit.clone()
     }
 
     /// Returns the shared record of the votes and acks that the clients receive.
-    pub(crate) fn promises(&self) -> PeerAcks {
-        self.promises.clone()
+    pub(crate) fn peer_acks(&self) -> PeerAcks {
+        self.peer_acks.clone()
     }
 
     fn client(&self, node_id: u64, node: &Member, heartbeats: bool) -> PeerClient {
         self.peers.peer(node_id, &node.peer_address);
         let address = node.peer_address.clone();
-        let (peers, told) = (self.peers.clone(), self.told.clone());
-        let follower = Arc::new(Follower::new(node_id, self.promises.clone()));
-        PeerClient { peers, told, follower, node_id, address, heartbeats, refused: false }
+        let (peers, sent_commit) = (self.peers.clone(), self.sent_commit.clone());
+        let follower = Arc::new(Follower::new(node_id, self.peer_acks.clone()));
+        PeerClient {
+            peers,
+            sent_commit,
+            follower,
+            node_id,
+            address,
+            heartbeats,
+            open_failed: false,
+        }
     }
 }
 
@@ -92,7 +100,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 /// A Raft client for one node.
 pub(crate) struct PeerClient {
     peers: Arc<Peers>,
-    told: SentCommitIndex,
+    sent_commit: SentCommitIndex,
     follower: Arc<Follower>,
     node_id: u64,
     /// The node's address when this client was created. openraft keeps the client when the node moves,
@@ -101,7 +109,7 @@ pub(crate) struct PeerClient {
     /// openraft sends a heartbeat as a one-message stream. This client uses a unary call, which is cheaper.
     heartbeats: bool,
     /// Whether the last attempt to open an append stream failed.
-    refused: bool,
+    open_failed: bool,
 }
 
 impl PeerClient {
@@ -114,32 +122,32 @@ impl PeerClient {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let unanswered = Arc::new(AtomicU64::new(0));
-        let (sent, told) = (unanswered.clone(), self.told.clone());
+        let in_flight = Arc::new(AtomicU64::new(0));
+        let (sent, sent_commit) = (in_flight.clone(), self.sent_commit.clone());
         let follower = self.follower.clone();
         #[cfg(any(test, feature = "mutants"))]
         let (taken, all_taken) = tokio::sync::mpsc::channel(SENT_MAX);
-        let messages = PiggybackCommits::new(input, told.clone()).map(move |request| {
+        let messages = PiggybackCommits::new(input, sent_commit.clone()).map(move |request| {
             #[cfg(any(test, feature = "mutants"))]
             taken
                 .try_send(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id))
                 .ok();
-            told.note(&request);
-            follower.sends(request.vote.leader_id.term);
+            sent_commit.record(&request);
+            follower.record_term(request.vote.leader_id.term);
             sent.fetch_add(1, Ordering::Relaxed);
             rpc::append_to_wire(&request)
         });
         let peer = self.peer();
         let mut client = peer.raft(Lane::Log)?;
         let request = peer.request(messages)?;
-        let answers = within(STREAM_OPEN_TIMEOUT, client.stream_append(request)).await?;
+        let responses = within(STREAM_OPEN_TIMEOUT, client.stream_append(request)).await?;
         #[cfg(any(test, feature = "mutants"))]
         if planted(Bug::ReplicatedWhenSent) {
-            let answers = append_answers(answers, unanswered, self.follower.clone());
-            let taken = answers_when_sent(all_taken, answers);
+            let responses = append_responses(responses, in_flight, self.follower.clone());
+            let taken = ack_when_sent(all_taken, responses);
             return Ok(Box::pin(taken.map(Ok)));
         }
-        Ok(Box::pin(append_answers(answers, unanswered, self.follower.clone())))
+        Ok(Box::pin(append_responses(responses, in_flight, self.follower.clone())))
     }
 
     async fn heartbeat(
@@ -149,37 +157,37 @@ impl PeerClient {
     ) -> Result<StreamAppendResult<TypeConfig>, Status> {
         let peer = self.peer();
         let mut client = peer.raft(Lane::Urgent)?;
-        self.told.note(request);
+        self.sent_commit.record(request);
         let call = peer.request(rpc::append_to_wire(request))?;
-        self.follower.sends(request.vote.leader_id.term);
-        let answer = within(timeout, client.append(call)).await?;
-        let answer = rpc::append_result_from_wire(&answer).map_err(invalid)?;
-        self.follower.check(&answer)?;
-        Ok(answer)
+        self.follower.record_term(request.vote.leader_id.term);
+        let response = within(timeout, client.append(call)).await?;
+        let response = rpc::append_result_from_wire(&response).map_err(invalid)?;
+        self.follower.check(&response)?;
+        Ok(response)
     }
 
-    async fn ask_for_vote(
+    async fn request_vote(
         &self,
         request: &VoteRequest<TypeConfig>,
         before_campaign: bool,
         option: &RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let peer = self.peer();
-        let ask = async {
+        let send = async {
             let mut client = peer.raft(Lane::Urgent)?;
             let call = peer.request(rpc::vote_request_to_wire(request))?;
-            let answer = if before_campaign {
+            let response = if before_campaign {
                 within(option.soft_ttl(), client.pre_vote(call)).await?
             } else {
                 within(option.soft_ttl(), client.vote(call)).await?
             };
-            rpc::vote_response_from_wire(&answer).map_err(invalid)
+            rpc::vote_response_from_wire(&response).map_err(invalid)
         };
-        let answer = ask.await.map_err(|status: Status| unreachable(&peer, &status))?;
-        if answer.vote_granted && !before_campaign {
-            self.follower.votes(request.vote.leader_id.term);
+        let response = send.await.map_err(|status: Status| unreachable(&peer, &status))?;
+        if response.vote_granted && !before_campaign {
+            self.follower.record_vote(request.vote.leader_id.term);
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -203,21 +211,21 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
                 // openraft backs off only when polled for a request, which needs an open stream.
                 // Without this delay, a node that refuses connections would be retried in a busy
                 // loop.
-                if self.refused {
-                    tokio::time::sleep(REOPEN_PAUSE).await;
+                if self.open_failed {
+                    tokio::time::sleep(REOPEN_DELAY).await;
                 }
                 let opened = self.open_append_stream(input).await;
-                self.refused = opened.is_err();
+                self.open_failed = opened.is_err();
                 return opened.map_err(|status| unreachable(&self.peer(), &status));
             }
             let Some(request) = input.next().await else {
                 return Ok(Box::pin(futures_util::stream::empty()) as StreamAppendStream<'s>);
             };
-            let answer = self
+            let response = self
                 .heartbeat(&request, option.soft_ttl())
                 .await
                 .map_err(|status| unreachable(&self.peer(), &status));
-            Ok(Box::pin(futures_util::stream::once(ready(answer))) as StreamAppendStream<'s>)
+            Ok(Box::pin(futures_util::stream::once(ready(response))) as StreamAppendStream<'s>)
         })
     }
 }
@@ -228,7 +236,7 @@ impl NetVote<TypeConfig> for PeerClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.ask_for_vote(&request, false, &option).await
+        self.request_vote(&request, false, &option).await
     }
 
     async fn pre_vote(
@@ -237,7 +245,7 @@ impl NetVote<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         // An unreachable node doesn't grant a pre-vote, because an isolated node must not raise its term.
-        self.ask_for_vote(&request, true, &option).await
+        self.request_vote(&request, true, &option).await
     }
 }
 
@@ -269,44 +277,44 @@ impl NetTransferLeader<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let peer = self.peer();
-        let tell = async {
+        let send = async {
             let mut client = peer.raft(Lane::Urgent)?;
             let call = peer.request(rpc::transfer_to_wire(&request))?;
             within(option.soft_ttl(), client.transfer_leader(call)).await
         };
-        let answer = tell.await.map_err(|status| unreachable(&peer, &status))?;
-        if answer.accepted {
+        let response = send.await.map_err(|status| unreachable(&peer, &status))?;
+        if response.accepted {
             return Ok(Ok(()));
         }
         // openraft only logs this error. The next election settles the leadership.
-        Err(RPCError::Network(NetworkError::from_string(answer.reason)))
+        Err(RPCError::Network(NetworkError::from_string(response.reason)))
     }
 }
 
 /// Converts a follower's responses to openraft's types, and reports a stalled stream as an error.
-fn append_answers(
-    answers: Streaming<proto::AppendResponse>,
-    unanswered: Arc<AtomicU64>,
+fn append_responses(
+    responses: Streaming<proto::AppendResponse>,
+    in_flight: Arc<AtomicU64>,
     follower: Arc<Follower>,
 ) -> impl Stream<Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>> {
-    futures_util::stream::unfold(Some((answers, unanswered, follower)), |state| async move {
-        let (mut answers, unanswered, follower) = state?;
-        let mut owed_since = Instant::now();
+    futures_util::stream::unfold(Some((responses, in_flight, follower)), |state| async move {
+        let (mut responses, in_flight, follower) = state?;
+        let mut waiting_since = Instant::now();
         let next = loop {
-            match tokio::time::timeout(APPEND_ANSWER_CHECK, answers.next()).await {
+            match tokio::time::timeout(APPEND_RESPONSE_CHECK_INTERVAL, responses.next()).await {
                 Ok(next) => break next?,
-                Err(_) if unanswered.load(Ordering::Relaxed) == 0 => owed_since = Instant::now(),
-                Err(_) if owed_since.elapsed() < APPEND_ANSWER_TIMEOUT => {}
+                Err(_) if in_flight.load(Ordering::Relaxed) == 0 => waiting_since = Instant::now(),
+                Err(_) if waiting_since.elapsed() < APPEND_RESPONSE_TIMEOUT => {}
                 Err(_) => break Err(Status::deadline_exceeded("appends timed out")),
             }
         };
-        let answer = next
-            .and_then(|answer| rpc::append_result_from_wire(&answer).map_err(invalid))
-            .and_then(|answer| follower.check(&answer).map(|()| answer));
-        match answer {
-            Ok(answer) => {
-                unanswered.fetch_sub(1, Ordering::Relaxed);
-                Some((Ok(answer), Some((answers, unanswered, follower))))
+        let response = next
+            .and_then(|response| rpc::append_result_from_wire(&response).map_err(invalid))
+            .and_then(|response| follower.check(&response).map(|()| response));
+        match response {
+            Ok(response) => {
+                in_flight.fetch_sub(1, Ordering::Relaxed);
+                Some((Ok(response), Some((responses, in_flight, follower))))
             }
             Err(status) => {
                 let error = Unreachable::from_string(format!("an append stream ended: {status}"));
@@ -322,7 +330,7 @@ async fn within<T>(
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Status> {
     match tokio::time::timeout(timeout, call).await {
-        Ok(answer) => answer.map(Response::into_inner),
+        Ok(response) => response.map(Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded(format!("no response within {timeout:?}"))),
     }
 }
@@ -338,7 +346,7 @@ fn describe(peer: &Peer, status: &Status) -> String {
 /// Reports any failure as unreachable, which makes openraft back off. An immediate retry would not
 /// help.
 fn unreachable(peer: &Peer, status: &Status) -> RPCError<TypeConfig> {
-    peer.note_refusal(status);
+    peer.log_foreign_cluster(status);
     RPCError::Unreachable(Unreachable::from_string(describe(peer, status)))
 }
 
@@ -350,7 +358,7 @@ mod tests {
     use openraft::RaftNetworkFactory;
     use openraft::network::{NetStreamAppend, RPCOption};
 
-    use super::{Network, REOPEN_PAUSE};
+    use super::{Network, REOPEN_DELAY};
     use crate::identity::Identity;
     use crate::raft::Member;
     use crate::transport::peers::Peers;
@@ -367,6 +375,6 @@ mod tests {
         assert!(client.stream_append(requests(), option()).await.is_err());
         let begin = Instant::now();
         assert!(client.stream_append(requests(), option()).await.is_err());
-        assert!(begin.elapsed() >= REOPEN_PAUSE, "{:?}", begin.elapsed());
+        assert!(begin.elapsed() >= REOPEN_DELAY, "{:?}", begin.elapsed());
     }
 }

@@ -30,27 +30,27 @@ struct Known {
 impl PeerAcks {
     /// Loads the votes and acks that this node persisted before its restart.
     pub(crate) fn load(&self, stored: Vec<proto::Promise>) {
-        for promise in stored {
-            let acknowledged = promise.acknowledged.as_ref().map(log_id_from_stored);
-            self.note(promise.node_id, PersistedAck { term: promise.term, acknowledged });
+        for ack in stored {
+            let acknowledged = ack.acknowledged.as_ref().map(log_id_from_stored);
+            self.record(ack.node_id, PersistedAck { term: ack.term, acknowledged });
         }
     }
 
     /// Records a vote or ack, unless a newer one is known.
-    pub(super) fn note(&self, node: u64, promise: PersistedAck) {
+    pub(super) fn record(&self, node: u64, ack: PersistedAck) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = known.of.entry(node).or_default();
-        if !promise.is_forgotten(before) {
+        if !ack.is_lost_by(before) {
             return;
         }
-        *before = promise;
+        *before = ack;
         known.is_new = true;
     }
 
     /// Records that a node is the leader, and so has voted for itself.
-    pub(crate) fn leads(&self, vote: &Vote) {
-        let promise = PersistedAck { term: vote.leader_id.term, acknowledged: None };
-        self.note(vote.leader_id.voted_for, promise);
+    pub(crate) fn record_leader(&self, vote: &Vote) {
+        let ack = PersistedAck { term: vote.leader_id.term, acknowledged: None };
+        self.record(vote.leader_id.voted_for, ack);
     }
 
     /// Returns a node's latest vote or ack.
@@ -61,7 +61,7 @@ impl PeerAcks {
     /// Returns each node's latest vote or ack, in the stored form.
     pub(crate) fn all(&self) -> Vec<proto::Promise> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        known.of.iter().map(|(node, promise)| promise_to_stored(*node, promise)).collect()
+        known.of.iter().map(|(node, ack)| ack_to_stored(*node, ack)).collect()
     }
 
     /// Returns all votes and acks, if any has changed since the last call.
@@ -74,11 +74,11 @@ impl PeerAcks {
 }
 
 /// Encodes a node's vote or ack.
-pub(crate) fn promise_to_stored(node_id: u64, promise: &PersistedAck) -> proto::Promise {
+pub(crate) fn ack_to_stored(node_id: u64, ack: &PersistedAck) -> proto::Promise {
     proto::Promise {
         node_id,
-        term: promise.term,
-        acknowledged: promise.acknowledged.as_ref().map(log_id_to_stored),
+        term: ack.term,
+        acknowledged: ack.acknowledged.as_ref().map(log_id_to_stored),
     }
 }
 
@@ -87,23 +87,23 @@ pub(super) struct Follower {
     node_id: u64,
     /// The term of the last append that was sent.
     term: AtomicU64,
-    promises: PeerAcks,
+    peer_acks: PeerAcks,
     notice: LogRateLimiter,
 }
 
 impl Follower {
-    pub(super) fn new(node_id: u64, promises: PeerAcks) -> Self {
-        Self { node_id, term: AtomicU64::new(0), promises, notice: LogRateLimiter::default() }
+    pub(super) fn new(node_id: u64, peer_acks: PeerAcks) -> Self {
+        Self { node_id, term: AtomicU64::new(0), peer_acks, notice: LogRateLimiter::default() }
     }
 
     /// Records the term in which an append is sent.
-    pub(super) fn sends(&self, term: u64) {
+    pub(super) fn record_term(&self, term: u64) {
         self.term.store(term, Ordering::Relaxed);
     }
 
     /// Records that the node granted its vote in a term.
-    pub(super) fn votes(&self, term: u64) {
-        self.promises.note(self.node_id, PersistedAck { term, acknowledged: None });
+    pub(super) fn record_vote(&self, term: u64) {
+        self.peer_acks.record(self.node_id, PersistedAck { term, acknowledged: None });
     }
 
     /// Records the entries that a response acknowledges, and checks a conflict against earlier acks.
@@ -111,20 +111,20 @@ impl Follower {
     /// # Errors
     /// The follower is missing entries that it acknowledged as durable in this term. openraft must not see
     /// such a response, or it would shut this node down.
-    pub(super) fn check(&self, answer: &StreamAppendResult<TypeConfig>) -> Result<(), Status> {
+    pub(super) fn check(&self, response: &StreamAppendResult<TypeConfig>) -> Result<(), Status> {
         let term = self.term.load(Ordering::Relaxed);
-        match answer {
+        match response {
             Ok(acknowledged) => {
-                let promise = PersistedAck { term, acknowledged: *acknowledged };
-                self.promises.note(self.node_id, promise);
+                let ack = PersistedAck { term, acknowledged: *acknowledged };
+                self.peer_acks.record(self.node_id, ack);
                 Ok(())
             }
             Err(StreamAppendError::Conflict(lacks)) => {
-                let known = self.promises.of(self.node_id).filter(|promise| promise.term == term);
-                let had = known.and_then(|promise| promise.acknowledged);
+                let known = self.peer_acks.of(self.node_id).filter(|ack| ack.term == term);
+                let had = known.and_then(|ack| ack.acknowledged);
                 match had {
                     Some(had) if had.index >= lacks.index => {
-                        Err(self.set_back(had.index, lacks.index))
+                        Err(self.rolled_back(had.index, lacks.index))
                     }
                     _ => Ok(()),
                 }
@@ -133,7 +133,7 @@ impl Follower {
         }
     }
 
-    fn set_back(&self, had: u64, lacks: u64) -> Status {
+    fn rolled_back(&self, had: u64, lacks: u64) -> Status {
         if self.notice.due() {
             tracing::error!(
                 node = format!("{:016x}", self.node_id),
@@ -155,49 +155,49 @@ mod tests {
     use super::*;
     use crate::wire::stored::log_id;
 
-    fn promise(term: u64, entry: Option<(u64, u64)>) -> PersistedAck {
+    fn ack(term: u64, entry: Option<(u64, u64)>) -> PersistedAck {
         PersistedAck { term, acknowledged: entry.map(|(term, index)| log_id(term, index)) }
     }
 
     #[test]
     fn shorter_log_is_data_loss_only_in_the_term_of_the_ack() {
-        let promised = promise(4, Some((3, 90)));
+        let recorded = ack(4, Some((3, 90)));
         for remembers in [(4, Some((3, 90))), (4, Some((4, 91))), (5, Some((3, 80))), (5, None)] {
-            assert!(!promised.is_forgotten(&promise(remembers.0, remembers.1)), "{remembers:?}");
+            assert!(!recorded.is_lost_by(&ack(remembers.0, remembers.1)), "{remembers:?}");
         }
         for forgets in [(4, Some((3, 89))), (4, None), (3, Some((3, 90)))] {
-            assert!(promised.is_forgotten(&promise(forgets.0, forgets.1)), "{forgets:?}");
+            assert!(recorded.is_lost_by(&ack(forgets.0, forgets.1)), "{forgets:?}");
         }
     }
 
     #[test]
     fn latest_ack_is_kept_and_reported_once() {
-        let promises = PeerAcks::default();
-        assert_eq!(promises.take_new(), None);
-        promises.note(7, promise(2, Some((2, 9))));
-        promises.note(7, promise(2, Some((2, 5))));
-        assert_eq!(promises.of(7), Some(promise(2, Some((2, 9)))));
-        let taken = promises.take_new().unwrap();
-        assert_eq!(promises.take_new(), None);
+        let peer_acks = PeerAcks::default();
+        assert_eq!(peer_acks.take_new(), None);
+        peer_acks.record(7, ack(2, Some((2, 9))));
+        peer_acks.record(7, ack(2, Some((2, 5))));
+        assert_eq!(peer_acks.of(7), Some(ack(2, Some((2, 9)))));
+        let taken = peer_acks.take_new().unwrap();
+        assert_eq!(peer_acks.take_new(), None);
         let next = PeerAcks::default();
         next.load(taken);
-        assert_eq!(next.of(7), promises.of(7));
+        assert_eq!(next.of(7), peer_acks.of(7));
         // A node that votes in a new term may have to truncate entries from the old one.
-        promises.note(7, promise(3, None));
-        assert_eq!(promises.of(7), Some(promise(3, None)));
+        peer_acks.record(7, ack(3, None));
+        assert_eq!(peer_acks.of(7), Some(ack(3, None)));
     }
 
     #[test]
     fn response_from_a_follower_that_lost_acked_entries_is_withheld_from_raft() {
         let follower = Follower::new(7, PeerAcks::default());
-        follower.sends(2);
+        follower.record_term(2);
         let lacks = |index| Err(StreamAppendError::Conflict(log_id(2, index)));
         assert!(follower.check(&lacks(5)).is_ok(), "a leader probes for the last matching entry");
         assert!(follower.check(&Ok(Some(log_id(2, 9)))).is_ok());
         assert!(follower.check(&lacks(10)).is_ok());
-        let refused = follower.check(&lacks(9)).unwrap_err();
-        assert!(refused.message().contains("rolled back"), "{refused}");
-        follower.sends(3);
+        let error = follower.check(&lacks(9)).unwrap_err();
+        assert!(error.message().contains("rolled back"), "{error}");
+        follower.record_term(3);
         assert!(follower.check(&lacks(9)).is_ok(), "a new leader may truncate uncommitted entries");
     }
 }

@@ -89,7 +89,10 @@ impl Peers {
     ///
     /// # Errors
     /// The address is not a valid `host:port`.
-    pub(crate) fn stranger(&self, address: &str) -> Result<ClusterClient<Channel>, String> {
+    pub(crate) fn unidentified_client(
+        &self,
+        address: &str,
+    ) -> Result<ClusterClient<Channel>, String> {
         channel(address, self.certificates.clone()).map(cluster_client)
     }
 }
@@ -110,7 +113,7 @@ impl Peer {
     }
 
     /// Logs a rate-limited warning if a node of another cluster responds at this peer's address.
-    pub(crate) fn note_refusal(&self, status: &Status) {
+    pub(crate) fn log_foreign_cluster(&self, status: &Status) {
         if let Some(theirs) = admission::foreign_cluster(status)
             && self.foreign.due()
         {
@@ -158,19 +161,19 @@ impl Peer {
     ///
     /// # Errors
     /// The connection or its TLS handshake failed.
-    pub(crate) async fn answers(&self) -> Result<(), Status> {
+    pub(crate) async fn check_reachable(&self) -> Result<(), Status> {
         let connected = connect(&self.address, self.certificates.clone()).await;
         connected.map(drop).map_err(|error| Status::unavailable(error.to_string()))
     }
 
     fn channel(&self, lane: Lane) -> Result<Channel, Status> {
-        let place = &self.channels[lane as usize];
-        if let Some(open) = place.get() {
+        let slot = &self.channels[lane as usize];
+        if let Some(open) = slot.get() {
             return Ok(open.clone());
         }
         let new =
             channel(&self.address, self.certificates.clone()).map_err(Status::invalid_argument)?;
-        Ok(place.get_or_init(|| new).clone())
+        Ok(slot.get_or_init(|| new).clone())
     }
 }
 
@@ -210,11 +213,11 @@ pub(super) async fn connect(
     let Some(certificates) = certificates else {
         return open(address).await.map(PeerStream::Plain);
     };
-    let mut shaken = None;
+    let mut tls_stream = None;
     if let Some(name) = certificates.name_of(address) {
-        shaken = certificates.connect(&name, open(address).await?).await.ok();
+        tls_stream = certificates.connect(&name, open(address).await?).await.ok();
     }
-    let stream = match shaken {
+    let stream = match tls_stream {
         Some(stream) => stream,
         None => certificates.connect(address, open(address).await?).await?,
     };

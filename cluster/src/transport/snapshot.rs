@@ -38,7 +38,7 @@ pub(crate) async fn send(
 ) -> Result<SnapshotResponse<TypeConfig>, Status> {
     // Connect first. Otherwise each retry for a node that is down would write the whole state to a
     // file and delay log purging.
-    peer.answers().await?;
+    peer.check_reachable().await?;
     let _kept_log = snapshot.snapshot.keep_log();
     let file = snapshot.snapshot.into_file().await;
     let file = file.map_err(|error| Status::internal(error.to_string()))?;
@@ -58,9 +58,9 @@ pub(crate) async fn send(
     let call = client.install_snapshot(peer.request(messages)?);
     let mut call = std::pin::pin!(call);
     let mut seen_bytes = 0;
-    let answer = loop {
+    let response = loop {
         match tokio::time::timeout(stall, &mut call).await {
-            Ok(answer) => break answer.map(Response::into_inner)?,
+            Ok(response) => break response.map(Response::into_inner)?,
             Err(_) => {
                 let now_bytes = sent_bytes.load(Ordering::Relaxed);
                 // A receiver that has all bytes is busy loading them. If the receiver dies, the
@@ -72,7 +72,7 @@ pub(crate) async fn send(
             }
         }
     };
-    let vote = rpc::required_vote(answer.vote.as_ref());
+    let vote = rpc::required_vote(response.vote.as_ref());
     vote.map(SnapshotResponse::new).map_err(|error| Status::internal(error.to_string()))
 }
 
@@ -139,8 +139,8 @@ pub(crate) async fn receive(
     let meta = data.meta().map_err(failed)?;
     tracing::info!(bytes = received_bytes, "received a snapshot");
     let installed = raft.install_full_snapshot(vote, Snapshot { meta, snapshot: data }).await;
-    let answer = installed.map_err(|error| Status::unavailable(error.to_string()))?;
-    Ok(proto::SnapshotResponse { vote: Some(vote_to_stored(&answer.vote)) })
+    let response = installed.map_err(|error| Status::unavailable(error.to_string()))?;
+    Ok(proto::SnapshotResponse { vote: Some(vote_to_stored(&response.vote)) })
 }
 
 fn write(mut incoming: IncomingSnapshot, data: &[u8]) -> Result<IncomingSnapshot, Status> {

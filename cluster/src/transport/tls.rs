@@ -106,7 +106,7 @@ impl PeerCertificates {
     }
 
     /// Replaces the table of DNS names through which unknown nodes were discovered.
-    pub(crate) fn found_by(&self, names: BTreeMap<String, String>) {
+    pub(crate) fn set_discovered_names(&self, names: BTreeMap<String, String>) {
         *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
@@ -129,7 +129,7 @@ impl PeerCertificates {
         stream: TcpStream,
     ) -> io::Result<server::TlsStream<TcpStream>> {
         let acceptor = TlsAcceptor::from(self.current().server.clone());
-        in_time(acceptor.accept(stream)).await
+        with_handshake_timeout(acceptor.accept(stream)).await
     }
 
     /// Runs the client side of the handshake with the peer at `address`, whose certificate must match its host.
@@ -144,7 +144,7 @@ impl PeerCertificates {
         let name = host(address).and_then(|host| ServerName::try_from(host).ok());
         let name = name.ok_or_else(|| io::Error::other("the address has no host name"))?;
         let connector = TlsConnector::from(self.current().client.clone());
-        in_time(connector.connect(name, stream)).await
+        with_handshake_timeout(connector.connect(name, stream)).await
     }
 
     fn current(&self) -> Arc<Loaded> {
@@ -152,7 +152,9 @@ impl PeerCertificates {
     }
 }
 
-async fn in_time<T>(handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn with_handshake_timeout<T>(
+    handshake: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
     let done = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
     done.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
@@ -275,12 +277,12 @@ impl Checker {
     /// The certificate is outside its validity period, isn't signed by a CA in the bundle, or is for another
     /// host.
     fn check(&self, own_host: Option<&ServerName<'_>>) -> Result<(), PeerTlsError> {
-        let refused = |error| PeerTlsError::Untrusted { path: self.cert_file.clone(), error };
+        let rejection = |error| PeerTlsError::Untrusted { path: self.cert_file.clone(), error };
         let (own, between) = self.chain.split_first().expect("a chain has a first certificate");
         let now = UnixTime::now();
-        self.clients.verify_client_cert(own, between, now).map_err(refused)?;
+        self.clients.verify_client_cert(own, between, now).map_err(rejection)?;
         if let Some(host) = own_host {
-            self.servers.verify_server_cert(own, between, host, &[], now).map_err(refused)?;
+            self.servers.verify_server_cert(own, between, host, &[], now).map_err(rejection)?;
         }
         Ok(())
     }
@@ -350,7 +352,7 @@ mod tests {
     }
 
     /// Runs one handshake, and returns whether it succeeded on both sides.
-    async fn talk(server: &PeerCertificates, client: &PeerCertificates) -> bool {
+    async fn handshake(server: &PeerCertificates, client: &PeerCertificates) -> bool {
         let listener = TcpListener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()]).await.unwrap();
         let address = listener.local_addr().unwrap();
         let accepting = async { server.accept(listener.accept().await.unwrap().0).await };
@@ -371,7 +373,7 @@ mod tests {
         }
         let nodes = [files[0].load(), files[1].load()];
         let all_talk =
-            async || talk(&nodes[0], &nodes[1]).await && talk(&nodes[1], &nodes[0]).await;
+            async || handshake(&nodes[0], &nodes[1]).await && handshake(&nodes[1], &nodes[0]).await;
         let both = format!("{}{}", old.pem, new.pem);
         let steps: [&dyn Fn(&Files); 3] = [
             &|node| std::fs::write(&node.files.ca, &both).unwrap(),
@@ -386,15 +388,15 @@ mod tests {
                 assert!(all_talk().await, "step {number}");
             }
         }
-        let stranger = Files::new();
-        stranger.write(&both, &old.sign("127.0.0.1", 2100));
-        assert!(!talk(&nodes[0], &stranger.load()).await, "the old CA is no longer trusted");
+        let untrusted = Files::new();
+        untrusted.write(&both, &old.sign("127.0.0.1", 2100));
+        assert!(!handshake(&nodes[0], &untrusted.load()).await, "the old CA is no longer trusted");
     }
 
     #[tokio::test]
     async fn node_discovered_by_name_needs_a_certificate_for_that_name_or_its_address() {
         let authority = Authority::new();
-        for (certified, found_by, believed) in [
+        for (certificate_name, discovered_as, accepted) in [
             ("gw-1.test", Some("gw-1.test"), true),
             ("gw-1.test", Some("gw-2.test"), false),
             ("gw-1.test", None, false),
@@ -402,7 +404,7 @@ mod tests {
             ("127.0.0.1", None, true),
         ] {
             let files = Files::new();
-            files.write(&authority.pem, &authority.sign(certified, 2100));
+            files.write(&authority.pem, &authority.sign(certificate_name, 2100));
             let node = Arc::new(files.load());
             let listener = TcpListener::bind(&[(Ipv4Addr::LOCALHOST, 0).into()]).await.unwrap();
             let address = listener.local_addr().unwrap().to_string();
@@ -412,10 +414,14 @@ mod tests {
                     drop(server.accept(stream).await);
                 }
             });
-            let name = found_by.map(|name| (address.clone(), format!("{name}:7000")));
-            node.found_by(name.into_iter().collect());
+            let name = discovered_as.map(|name| (address.clone(), format!("{name}:7000")));
+            node.set_discovered_names(name.into_iter().collect());
             let connected = connect(&address, Some(node)).await;
-            assert_eq!(connected.is_ok(), believed, "{certified} found by {found_by:?}");
+            assert_eq!(
+                connected.is_ok(),
+                accepted,
+                "{certificate_name} found by {discovered_as:?}"
+            );
             accepting.abort();
         }
     }
@@ -443,10 +449,10 @@ mod tests {
         ];
         for (case, ca, own, expected) in cases {
             files.write(&ca, &own);
-            let refused = node.reload().expect_err(case).to_string();
-            assert!(refused.to_lowercase().contains(expected), "{case}: {refused}");
+            let rejection = node.reload().expect_err(case).to_string();
+            assert!(rejection.to_lowercase().contains(expected), "{case}: {rejection}");
             assert_eq!(node.expires(), before, "{case}");
-            assert!(talk(&node, &node).await, "{case}");
+            assert!(handshake(&node, &node).await, "{case}");
         }
         files.write(&authority.pem, &good);
         assert!(node.reload().unwrap());

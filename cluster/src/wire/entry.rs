@@ -202,9 +202,9 @@ mod tests {
         for entry in samples() {
             let bytes = encode(&entry);
             for bit in 0..bytes.len() * 8 {
-                let mut damaged = bytes.to_vec();
-                damaged[bit / 8] ^= 1 << (bit % 8);
-                assert_eq!(decode(&damaged.into()), Err(InvalidEntry::Checksum));
+                let mut corrupt = bytes.to_vec();
+                corrupt[bit / 8] ^= 1 << (bit % 8);
+                assert_eq!(decode(&corrupt.into()), Err(InvalidEntry::Checksum));
             }
             for end in 0..bytes.len() {
                 assert!(decode(&bytes.slice(..end)).is_err());

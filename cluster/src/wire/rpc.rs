@@ -212,15 +212,15 @@ mod tests {
 
     #[test]
     fn append_responses_survive_the_round_trip() {
-        let answers: [StreamAppendResult<TypeConfig>; 4] = [
+        let responses: [StreamAppendResult<TypeConfig>; 4] = [
             Ok(None),
             Ok(Some(log_id(1, 2))),
             Err(StreamAppendError::Conflict(log_id(1, 2))),
             Err(StreamAppendError::HigherVote(vote(4))),
         ];
-        for answer in answers {
-            let back = append_result_from_wire(&append_result_to_wire(&answer));
-            assert_eq!(back.expect("decoded"), answer);
+        for response in responses {
+            let back = append_result_from_wire(&append_result_to_wire(&response));
+            assert_eq!(back.expect("decoded"), response);
         }
     }
 
@@ -245,11 +245,11 @@ mod tests {
         assert!(vote_request_from_wire(&proto::VoteRequest::default()).is_err());
         assert!(vote_response_from_wire(&proto::VoteResponse::default()).is_err());
         assert!(transfer_from_wire(&proto::TransferLeaderRequest::default()).is_err());
-        let damaged = proto::AppendRequest {
+        let corrupt = proto::AppendRequest {
             vote: Some(vote_to_stored(&vote(1))),
             entries: vec![Bytes::from_static(b"no entry")],
             ..Default::default()
         };
-        assert!(append_from_wire(&damaged).is_err());
+        assert!(append_from_wire(&corrupt).is_err());
     }
 }

@@ -33,8 +33,8 @@ mod tests {
 
     #[test]
     fn submillisecond_delay_is_not_rounded_down_to_agreement() {
-        let told = NodeVersions { min: 1, max: 2, agrees_in: Duration::from_micros(1) };
-        let read = versions_from_wire(versions_to_wire(told));
+        let versions = NodeVersions { min: 1, max: 2, agrees_in: Duration::from_micros(1) };
+        let read = versions_from_wire(versions_to_wire(versions));
         assert_eq!((read.min, read.max, read.agrees_in.as_millis()), (1, 2, 1));
     }
 }

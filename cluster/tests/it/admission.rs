@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::support::{Cluster, PATIENCE, config, free_addresses, initialize, wait, write};
+use crate::support::{Cluster, WAIT_TIMEOUT, config, free_addresses, initialize, wait, write};
 use peat_gateway_cluster::{ClusterConfig, Node, PeerTls, StartError};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
@@ -47,14 +47,14 @@ async fn nodes_with_certificates_form_a_cluster_and_others_are_rejected() {
     let authority = Authority::new();
     let tls = |config: &mut ClusterConfig| config.peer_tls = Some(authority.node(&config.name));
     let cluster = Cluster::of_three_with(tls).await;
-    for place in 0..3 {
-        write(&cluster.handle(place), &format!("org{place}")).await.unwrap();
+    for node_index in 0..3 {
+        write(&cluster.handle(node_index), &format!("org{node_index}")).await.unwrap();
     }
     cluster.wait_agreement().await;
 
     // A node without a certificate, then one with an untrusted certificate, tries to bootstrap with a member.
-    let stranger = Authority::new();
-    for peer_tls in [None, Some(stranger.node("stranger"))] {
+    let other_ca = Authority::new();
+    for peer_tls in [None, Some(other_ca.node("stranger"))] {
         let directory = TempDir::new().unwrap();
         // This address sorts first, so that this node initiates the bootstrap.
         let own = "127.0.0.0:1".to_owned();
@@ -81,16 +81,16 @@ async fn listener_without_certificates_stays_on_loopback() {
     let directory = TempDir::new().unwrap();
     let mut config = config(directory.path(), "127.0.0.1:1", &[]);
     config.peer_bind = Some("0.0.0.0:0".to_owned());
-    let refused = Node::start(config).await.err().expect("rejected");
-    assert!(matches!(refused, StartError::Tls(_)), "{refused}");
+    let error = Node::start(config).await.err().expect("rejected");
+    assert!(matches!(error, StartError::Tls(_)), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_that_is_not_in_its_own_list_is_rejected() {
     let directory = TempDir::new().unwrap();
     let config = config(directory.path(), "127.0.0.1:1", &["127.0.0.1:2".to_owned()]);
-    let refused = Node::start(config).await.err().expect("rejected");
-    assert!(matches!(refused, StartError::Bootstrap(_)), "{refused}");
+    let error = Node::start(config).await.err().expect("rejected");
+    assert!(matches!(error, StartError::Bootstrap(_)), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -99,8 +99,8 @@ async fn node_with_a_wrong_token_is_not_admitted_until_it_is_corrected() {
     let first = initiator(&cluster);
     let wrong = (first + 1) % 3;
     let right = std::mem::replace(&mut cluster.configs[wrong].cluster_token, "wrong".to_owned());
-    for place in 0..3 {
-        cluster.start(place).await;
+    for node_index in 0..3 {
+        cluster.start(node_index).await;
     }
     let handle = cluster.handle(first);
     wait("the token is rejected", || {
@@ -150,11 +150,11 @@ async fn member_of_another_cluster_aborts_the_bootstrap() {
     wait("it has a cluster", || cluster.handle(foreign).cluster_id().ok_or("none")).await;
     initialize(&cluster.running()).await;
     cluster.configs[foreign].initial_peers = peers;
-    for place in (0..3).filter(|place| *place != foreign) {
-        cluster.start(place).await;
+    for node_index in (0..3).filter(|node_index| *node_index != foreign) {
+        cluster.start(node_index).await;
     }
     let node = cluster.nodes[first].as_mut().unwrap();
-    let reason = tokio::time::timeout(PATIENCE, node.failed()).await.expect("it fails");
+    let reason = tokio::time::timeout(WAIT_TIMEOUT, node.failed()).await.expect("it fails");
     assert!(reason.contains("belongs to cluster"), "{reason}");
     assert_eq!(node.handle().cluster_id(), None);
 }

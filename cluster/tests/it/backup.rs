@@ -38,7 +38,7 @@ fn restored(file: &Path, data_dir: &Path) -> NewCluster {
     }
 }
 
-fn refused(result: Result<Made, SnapshotError>) -> String {
+fn rejection(result: Result<Made, SnapshotError>) -> String {
     match result {
         Err(SnapshotError::Refused(reason)) => reason,
         other => panic!("not rejected: {other:?}"),
@@ -93,8 +93,8 @@ async fn streamed_snapshot_and_its_inspection_match_the_node_state() {
     assert_eq!(organizations.unwrap().rows, 10);
     // A destination that stops accepting bytes causes an error, and a later snapshot is still complete.
     let handle = cluster.handle(0);
-    let refused = handle.write_snapshot(&handle.local_view(), &mut Full(1 << 10));
-    assert!(matches!(refused, Err(SnapshotError::Failed(_))), "{refused:?}");
+    let rejection = handle.write_snapshot(&handle.local_view(), &mut Full(1 << 10));
+    assert!(matches!(rejection, Err(SnapshotError::Failed(_))), "{rejection:?}");
     save(&handle, &file);
     assert!(inspect(&file, &mut |_| {}).is_ok());
 }
@@ -192,7 +192,7 @@ async fn corrupt_truncated_foreign_and_newer_files_are_rejected_without_creating
         let path = folder.path().join(name);
         fs::write(&path, bytes).unwrap();
         let reason =
-            refused(restore(&path, &data_dir, Backup::default(), &operator(), &mut |_| {}));
+            rejection(restore(&path, &data_dir, Backup::default(), &operator(), &mut |_| {}));
         assert!(!data_dir.exists(), "{name}: the data directory was created");
         assert!(inspect_stream(bytes, &mut |_| {}).is_err());
         reason
@@ -223,7 +223,7 @@ async fn corrupt_truncated_foreign_and_newer_files_are_rejected_without_creating
         &operator(),
         &mut |_| {},
     );
-    assert!(refused(missing).contains("none"));
+    assert!(rejection(missing).contains("none"));
 }
 
 /// Computes CRC-32C bit by bit, independently of the store's implementation.
@@ -241,19 +241,19 @@ fn crc32c(bytes: &[u8]) -> u32 {
 async fn nonempty_or_locked_directory_is_rejected() {
     let (cluster, folder, file, _) = saved().await;
     let used = cluster.configs[0].data_dir.clone();
-    let reason = refused(restore(&file, &used, Backup::default(), &operator(), &mut |_| {}));
+    let reason = rejection(restore(&file, &used, Backup::default(), &operator(), &mut |_| {}));
     assert!(reason.contains("another process is using it"), "{reason}");
     let full = folder.path().join("full");
     fs::create_dir(&full).unwrap();
     fs::write(full.join("letters.txt"), "mine").unwrap();
-    let reason = refused(restore(&file, &full, Backup::default(), &operator(), &mut |_| {}));
+    let reason = rejection(restore(&file, &full, Backup::default(), &operator(), &mut |_| {}));
     assert!(reason.contains("letters.txt"), "{reason}");
     // The directory may already contain the key of a single-node cluster.
     let prepared = folder.path().join("prepared");
     fs::create_dir(&prepared).unwrap();
     fs::write(prepared.join("kek"), "key").unwrap();
     restored(&file, &prepared);
-    let reason = refused(restore(&file, &prepared, Backup::default(), &operator(), &mut |_| {}));
+    let reason = rejection(restore(&file, &prepared, Backup::default(), &operator(), &mut |_| {}));
     assert!(reason.contains("it contains"), "{reason}");
 }
 
@@ -271,10 +271,10 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
         from_snapshot: None,
         accepted: accepted.to_owned(),
     };
-    let in_use = refused(recover(&data_dir, &options("00000000"), &operator(), &mut |_| {}));
+    let in_use = rejection(recover(&data_dir, &options("00000000"), &operator(), &mut |_| {}));
     assert!(in_use.contains("another process is using it"), "{in_use}");
-    for place in [2, 0, 1] {
-        cluster.stop(place).await;
+    for node_index in [2, 0, 1] {
+        cluster.stop(node_index).await;
     }
 
     let found = wait("the directory is free", || survey(&data_dir, true)).await;
@@ -283,7 +283,7 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
     assert_eq!((found.members.len(), found.lost_entries), (3, 0));
     let typed = found.kept_hash.to_string();
     for wrong in ["", "0", typed.get(..7).unwrap(), "ffffffffffff"] {
-        let reason = refused(recover(&data_dir, &options(wrong), &operator(), &mut |_| {}));
+        let reason = rejection(recover(&data_dir, &options(wrong), &operator(), &mut |_| {}));
         assert!(reason.contains("does not match the state hash"), "{reason}");
     }
     // Nothing has been changed up to this point.
@@ -323,9 +323,9 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
 async fn unconfirmed_entries_are_listed_and_kept_only_on_request() {
     let (mut cluster, _folder, _, _) = saved().await;
     let leader = cluster.leader().await;
-    let others: Vec<usize> = (0..3).filter(|place| *place != leader).collect();
-    for place in &others {
-        cluster.stop(*place).await;
+    let others: Vec<usize> = (0..3).filter(|node_index| *node_index != leader).collect();
+    for node_index in &others {
+        cluster.stop(*node_index).await;
     }
     // Without a quorum the write isn't acknowledged, but may still reach the leader's log.
     let handle = cluster.handle(leader);
@@ -334,26 +334,29 @@ async fn unconfirmed_entries_are_listed_and_kept_only_on_request() {
     drop(handle);
     cluster.stop(leader).await;
     let data_dir = cluster.configs[leader].data_dir.clone();
-    let careful = wait("the directory is free", || survey(&data_dir, false)).await;
-    let discarded = careful.pending.iter().filter(|entry| !entry.kept).count();
-    let bold = survey(&data_dir, true).unwrap();
-    assert_eq!(bold.pending.iter().filter(|entry| !entry.kept).count(), 0);
-    assert_eq!(bold.kept_index, bold.last_log_index);
+    let committed_only = wait("the directory is free", || survey(&data_dir, false)).await;
+    let discarded = committed_only.pending.iter().filter(|entry| !entry.kept).count();
+    let with_unconfirmed = survey(&data_dir, true).unwrap();
+    assert_eq!(with_unconfirmed.pending.iter().filter(|entry| !entry.kept).count(), 0);
+    assert_eq!(with_unconfirmed.kept_index, with_unconfirmed.last_log_index);
     if discarded > 0 {
-        let what: Vec<_> = careful.pending.iter().map(|entry| entry.what.as_str()).collect();
+        let what: Vec<_> = committed_only.pending.iter().map(|entry| entry.what.as_str()).collect();
         assert!(what.iter().any(|what| what.starts_with("CreateOrganization by")), "{what:?}");
-        assert_ne!(careful.kept_hash, bold.kept_hash, "the confirmation hashes must differ");
+        assert_ne!(
+            committed_only.kept_hash, with_unconfirmed.kept_hash,
+            "the confirmation hashes must differ"
+        );
     } else {
         // The leader noticed the quorum loss first and appended nothing, so there is nothing to lose.
-        assert_eq!(careful.kept_hash, bold.kept_hash);
+        assert_eq!(committed_only.kept_hash, with_unconfirmed.kept_hash);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_cannot_be_read_is_recovered_from_a_snapshot() {
     let (mut cluster, folder, file, inspection) = saved().await;
-    for place in 0..3 {
-        cluster.stop(place).await;
+    for node_index in 0..3 {
+        cluster.stop(node_index).await;
     }
     let data_dir = cluster.configs[1].data_dir.clone();
     wait("the directory is free", || survey(&data_dir, false)).await;

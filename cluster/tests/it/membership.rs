@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::support::{
-    Cluster, PATIENCE, TIMEOUT, actor, audit, closed, copy_directory, has, refusal_code, wait,
-    write,
+    Cluster, TIMEOUT, WAIT_TIMEOUT, actor, audit, closed, copy_directory, has, rejection_code,
+    wait, write,
 };
 use peat_gateway_cluster::membership::code;
 use peat_gateway_cluster::{Consistency, Leadership, MembershipOrder, Node, Role, StartError};
@@ -32,8 +32,8 @@ async fn single_node_cluster_grows_to_three_as_nodes_join() {
     // The third node sends its request to a follower, which forwards it.
     let third = cluster.join(&[second]).await;
     cluster.wait_members(3, 0).await;
-    for place in [0, second, third] {
-        write(&cluster.handle(place), &format!("through{place}")).await.unwrap();
+    for node_index in [0, second, third] {
+        write(&cluster.handle(node_index), &format!("through{node_index}")).await.unwrap();
     }
     cluster.wait_agreement().await;
     let view = cluster.handle(third).local_view();
@@ -80,12 +80,14 @@ async fn learner_only_node_replicates_but_does_not_vote_until_promoted() {
     cluster.wait_members(1, 1).await;
     let node = cluster.handle(learner).node_id();
     assert_eq!(
-        refusal_code(cluster.order(0, MembershipOrder::Transfer { to: Some(node) }).await),
+        rejection_code(
+            cluster.change_members(0, MembershipOrder::Transfer { to: Some(node) }).await
+        ),
         code::NOT_A_VOTER
     );
-    cluster.order(learner, promote(node)).await.unwrap();
+    cluster.change_members(learner, promote(node)).await.unwrap();
     cluster.wait_members(2, 0).await;
-    assert_eq!(refusal_code(cluster.order(0, promote(node)).await), code::NOT_A_LEARNER);
+    assert_eq!(rejection_code(cluster.change_members(0, promote(node)).await), code::NOT_A_LEARNER);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -98,14 +100,14 @@ async fn waiting_node_is_added_from_a_member_and_does_not_bootstrap() {
     assert_eq!(cluster.handle(waiting).cluster_id(), None);
     let address = cluster.configs[waiting].peer_address.clone();
     let add = MembershipOrder::Add { peer_address: address.clone(), learner_only: false };
-    let added = cluster.order(0, add.clone()).await.unwrap();
+    let added = cluster.change_members(0, add.clone()).await.unwrap();
     assert_eq!(added.node, cluster.handle(waiting).node_id());
     cluster.wait_members(2, 0).await;
     cluster.wait_ready().await;
-    assert_eq!(refusal_code(cluster.order(0, add).await), code::ALREADY_MEMBER);
+    assert_eq!(rejection_code(cluster.change_members(0, add).await), code::ALREADY_MEMBER);
     let nowhere = crate::support::free_addresses(1).remove(0);
     let add = MembershipOrder::Add { peer_address: nowhere, learner_only: false };
-    assert_eq!(refusal_code(cluster.order(0, add).await), code::UNREACHABLE_NODE);
+    assert_eq!(rejection_code(cluster.change_members(0, add).await), code::UNREACHABLE_NODE);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -121,7 +123,7 @@ async fn waiting_nodes_bootstrap_and_join_on_operator_request() {
     let again = cluster.handle(0).found(TIMEOUT).await.unwrap_err();
     assert!(again.to_string().contains("belongs to cluster"), "{again}");
     let member = cluster.configs[0].peer_address.clone();
-    cluster.handle(1).join(&[member], PATIENCE).await.unwrap();
+    cluster.handle(1).join(&[member], WAIT_TIMEOUT).await.unwrap();
     cluster.wait_members(2, 0).await;
     assert_eq!(cluster.handle(0).cluster_id(), cluster.handle(1).cluster_id());
 }
@@ -134,7 +136,7 @@ async fn request_with_a_stale_membership_index_is_rejected() {
     let order = remove(node);
     let handle = cluster.handle(0);
     let stale = handle.change_members(order.clone(), actor(), Some(seen + 1), TIMEOUT).await;
-    assert_eq!(refusal_code(stale), "precondition_failed");
+    assert_eq!(rejection_code(stale), "precondition_failed");
     assert_eq!(count(&audit(&cluster.handle(0)), AuditAction::RemoveMember), 0);
     cluster.handle(0).change_members(order, actor(), Some(seen), TIMEOUT).await.unwrap();
 }
@@ -146,16 +148,16 @@ async fn removed_node_exits_and_its_directory_is_never_reused() {
     let through = (gone + 1) % 3;
     let node = cluster.handle(gone).node_id();
     let removed = cluster.nodes[gone].as_ref().unwrap().removed();
-    cluster.order(through, remove(node)).await.unwrap();
-    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of its removal");
+    cluster.change_members(through, remove(node)).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, removed).await.expect("it learns of its removal");
     cluster.stop(gone).await;
-    let refused = restart_refused(&cluster, gone).await;
-    assert!(refused.contains("cluster join"), "{refused}");
+    let error = restart_error(&cluster, gone).await;
+    assert!(error.contains("cluster join"), "{error}");
     cluster.wait_members(2, 0).await;
     cluster.wait_agreement().await;
     let view = cluster.handle(through).membership();
     assert_eq!(view.removed.iter().map(|gone| gone.node).collect::<Vec<_>>(), [node]);
-    assert_eq!(refusal_code(cluster.order(through, remove(node)).await), "node_removed");
+    assert_eq!(rejection_code(cluster.change_members(through, remove(node)).await), "node_removed");
     assert_eq!(count(&audit(&cluster.handle(through)), AuditAction::RemoveMember), 1);
     // The machine comes back as a new node.
     cluster.wipe(gone);
@@ -166,10 +168,10 @@ async fn removed_node_exits_and_its_directory_is_never_reused() {
 }
 
 /// Starts a node that was removed, and returns the startup error.
-async fn restart_refused(cluster: &Cluster, place: usize) -> String {
-    let end = std::time::Instant::now() + PATIENCE;
+async fn restart_error(cluster: &Cluster, node_index: usize) -> String {
+    let end = std::time::Instant::now() + WAIT_TIMEOUT;
     loop {
-        match Node::start(cluster.configs[place].clone()).await {
+        match Node::start(cluster.configs[node_index].clone()).await {
             Err(error @ StartError::Removed { .. }) => return error.to_string(),
             Err(StartError::DataDirectory { .. }) if std::time::Instant::now() < end => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -186,13 +188,13 @@ async fn node_that_was_down_when_it_was_removed_learns_of_it_later() {
     let node = cluster.handle(gone).node_id();
     cluster.kill(gone);
     let leader = cluster.leader().await;
-    cluster.order(leader, remove(node)).await.unwrap();
+    cluster.change_members(leader, remove(node)).await.unwrap();
     write(&cluster.handle(leader), "without-it").await.unwrap();
     cluster.start(gone).await;
     let removed = cluster.nodes[gone].as_ref().unwrap().removed();
-    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of its removal");
+    tokio::time::timeout(WAIT_TIMEOUT, removed).await.expect("it learns of its removal");
     cluster.stop(gone).await;
-    restart_refused(&cluster, gone).await;
+    restart_error(&cluster, gone).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -206,15 +208,21 @@ async fn removal_that_would_break_the_quorum_is_rejected() {
     cluster.kill(down);
     // Until its tasks have stopped, the killed node could still respond to the quorum check.
     closed(&cluster.configs[down].data_dir).await;
-    assert_eq!(refusal_code(cluster.order(up, remove(node)).await), code::WOULD_LOSE_QUORUM);
-    let unreasoned = MembershipOrder::Remove { node, forced: Some("  ".into()) };
-    assert_eq!(refusal_code(cluster.order(up, unreasoned).await), code::INVALID_REASON);
+    assert_eq!(
+        rejection_code(cluster.change_members(up, remove(node)).await),
+        code::WOULD_LOSE_QUORUM
+    );
+    let without_reason = MembershipOrder::Remove { node, forced: Some("  ".into()) };
+    assert_eq!(
+        rejection_code(cluster.change_members(up, without_reason).await),
+        code::INVALID_REASON
+    );
     // The stopped node can be removed, because both remaining voters respond.
-    cluster.order(up, remove(down_id)).await.unwrap();
+    cluster.change_members(up, remove(down_id)).await.unwrap();
     cluster.wait_members(2, 0).await;
     let last = Cluster::of_one().await;
     let own = last.handle(0).node_id();
-    assert_eq!(refusal_code(last.order(0, remove(own)).await), code::LAST_VOTER);
+    assert_eq!(rejection_code(last.change_members(0, remove(own)).await), code::LAST_VOTER);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -223,9 +231,9 @@ async fn leader_is_removed_and_another_one_leads() {
     let leader = cluster.leader().await;
     let node = cluster.handle(leader).node_id();
     let removed = cluster.nodes[leader].as_ref().unwrap().removed();
-    cluster.order(leader, remove(node)).await.unwrap();
-    tokio::time::timeout(PATIENCE, removed).await.expect("it learns of its removal");
-    let others: Vec<_> = (0..3).filter(|place| *place != leader).collect();
+    cluster.change_members(leader, remove(node)).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, removed).await.expect("it learns of its removal");
+    let others: Vec<_> = (0..3).filter(|node_index| *node_index != leader).collect();
     write(&cluster.handle(others[0]), "after").await.unwrap();
     let members = cluster.handle(others[1]).members(TIMEOUT).await;
     assert_eq!(members.len(), 2);
@@ -239,7 +247,10 @@ async fn leadership_is_transferred_to_the_requested_node() {
     let to = (leader + 1) % 3;
     let node = cluster.handle(to).node_id();
     let through = (leader + 2) % 3;
-    let done = cluster.order(through, MembershipOrder::Transfer { to: Some(node) }).await.unwrap();
+    let done = cluster
+        .change_members(through, MembershipOrder::Transfer { to: Some(node) })
+        .await
+        .unwrap();
     assert_eq!(done.node, node);
     let former = cluster.handle(leader).leadership();
     wait("the former leader follows", || match *former.borrow() {
@@ -276,7 +287,7 @@ async fn node_that_lost_its_disk_joins_as_a_learner_and_replaces_the_old_member_
     })
     .await;
     let replace = MembershipOrder::Promote { node: new, replaces: Some(old) };
-    cluster.order(other, replace).await.unwrap();
+    cluster.change_members(other, replace).await.unwrap();
     let members = cluster.wait_members(3, 0).await;
     assert!(members.iter().all(|member| member.node_id != old));
     let view = cluster.handle(lost).read(Consistency::default(), TIMEOUT).await.unwrap();
@@ -287,7 +298,7 @@ async fn node_that_lost_its_disk_joins_as_a_learner_and_replaces_the_old_member_
 
 /// Waits until a node's status reports a problem with a member.
 async fn wait_problem(cluster: &Cluster, through: usize, node: NodeId) -> String {
-    let end = std::time::Instant::now() + PATIENCE;
+    let end = std::time::Instant::now() + WAIT_TIMEOUT;
     loop {
         let members = cluster.handle(through).members(TIMEOUT).await;
         let found = members.iter().find(|member| member.node_id == node).unwrap();
@@ -329,11 +340,11 @@ async fn second_process_with_a_copied_data_directory_exits_and_the_first_continu
     let original = cluster.follower().await;
     write(&cluster.handle(original), "before").await.unwrap();
     for role in [Role::Follower, Role::Leader] {
-        refuses_a_copy_of(&mut cluster, original, role).await;
+        assert_copy_is_rejected(&mut cluster, original, role).await;
     }
 }
 
-async fn refuses_a_copy_of(cluster: &mut Cluster, original: usize, role: Role) {
+async fn assert_copy_is_rejected(cluster: &mut Cluster, original: usize, role: Role) {
     cluster.wait_agreement().await;
     cluster.stop(original).await;
     closed(&cluster.configs[original].data_dir).await;
@@ -344,14 +355,14 @@ async fn refuses_a_copy_of(cluster: &mut Cluster, original: usize, role: Role) {
     if role == Role::Leader {
         cluster.wait_agreement().await;
         let to = Some(cluster.handle(original).node_id());
-        cluster.order(original, MembershipOrder::Transfer { to }).await.unwrap();
+        cluster.change_members(original, MembershipOrder::Transfer { to }).await.unwrap();
     }
     write(&cluster.handle(original), &format!("since-the-copy-of-a-{role:?}").to_lowercase())
         .await
         .unwrap();
     cluster.start(copy).await;
     let mut duplicate = cluster.nodes[copy].take().unwrap();
-    let reason = tokio::time::timeout(PATIENCE, duplicate.failed()).await.expect("it exits");
+    let reason = tokio::time::timeout(WAIT_TIMEOUT, duplicate.failed()).await.expect("it exits");
     assert!(reason.contains("is a copy") && reason.contains("cluster join"), "{reason}");
     duplicate.stop().await;
     let members = cluster.wait_members(3, 0).await;

@@ -13,13 +13,13 @@ async fn three_nodes_bootstrap_into_one_cluster_and_agree() {
     let cluster = Cluster::of_three().await;
     let ids: Vec<_> = cluster.running().iter().map(|handle| handle.cluster_id()).collect();
     assert!(ids[0].is_some() && ids.iter().all(|id| *id == ids[0]), "{ids:?}");
-    for place in 0..3 {
-        write(&cluster.handle(place), &format!("org{place}")).await.unwrap();
+    for node_index in 0..3 {
+        write(&cluster.handle(node_index), &format!("org{node_index}")).await.unwrap();
     }
     cluster.wait_agreement().await;
     for handle in cluster.running() {
         let view = handle.local_view();
-        assert!((0..3).all(|place| has(&view, &format!("org{place}"))));
+        assert!((0..3).all(|node_index| has(&view, &format!("org{node_index}"))));
     }
     let members = cluster.handle(0).members(TIMEOUT).await;
     assert_eq!(members.len(), 3);
@@ -31,10 +31,10 @@ async fn three_nodes_bootstrap_into_one_cluster_and_agree() {
 #[tokio::test(flavor = "multi_thread")]
 async fn write_through_one_node_is_read_through_another_by_its_index() {
     let cluster = Cluster::of_three().await;
-    for place in 0..3 {
-        let name = format!("org{place}");
-        let committed = write(&cluster.handle(place), &name).await.unwrap();
-        let other = cluster.handle((place + 1) % 3);
+    for node_index in 0..3 {
+        let name = format!("org{node_index}");
+        let committed = write(&cluster.handle(node_index), &name).await.unwrap();
+        let other = cluster.handle((node_index + 1) % 3);
         let view = other.read(at_least(committed.applied_index), TIMEOUT).await.unwrap();
         assert!(view.applied_index() >= committed.applied_index && has(&view, &name));
     }
@@ -86,8 +86,8 @@ async fn rejected_command_is_a_result_not_an_error_on_every_node() {
     write(&cluster.handle(0), "org").await.unwrap();
     for handle in cluster.running() {
         let committed = handle.propose(&create("org"), TIMEOUT).await.unwrap();
-        let Outcome::Refused(refusal) = committed.outcome else { panic!("not rejected") };
-        assert_eq!(refusal.kind, RefusalKind::Conflict);
+        let Outcome::Refused(rejection) = committed.outcome else { panic!("not rejected") };
+        assert_eq!(rejection.kind, RefusalKind::Conflict);
     }
 }
 
@@ -116,7 +116,7 @@ async fn cluster_continues_without_the_leader_which_catches_up_later() {
 /// Retries a write until it is known to be committed. An attempt with an unknown outcome may already have
 /// succeeded.
 async fn wait_write(handle: &peat_gateway_cluster::Handle, name: &str) {
-    let end = std::time::Instant::now() + crate::support::PATIENCE;
+    let end = std::time::Instant::now() + crate::support::WAIT_TIMEOUT;
     loop {
         let last = match handle.propose(&create(name), TIMEOUT).await {
             Ok(committed) => match committed.outcome {
@@ -136,11 +136,11 @@ async fn all_nodes_restarted_keep_everything() {
         write(&cluster.handle(number % 3), &format!("org{number}")).await.unwrap();
     }
     let id = cluster.handle(0).cluster_id();
-    for place in 0..3 {
-        cluster.kill(place);
+    for node_index in 0..3 {
+        cluster.kill(node_index);
     }
-    for place in 0..3 {
-        cluster.start(place).await;
+    for node_index in 0..3 {
+        cluster.start(node_index).await;
     }
     cluster.wait_ready().await;
     let view = cluster.handle(1).read(Consistency::default(), TIMEOUT).await.unwrap();
@@ -152,8 +152,8 @@ async fn all_nodes_restarted_keep_everything() {
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_work_runs_on_the_leader_under_its_epoch_and_nowhere_else() {
     let mut cluster = Cluster::of_three().await;
-    let place = cluster.leader().await;
-    let leader = cluster.handle(place);
+    let node_index = cluster.leader().await;
+    let leader = cluster.handle(node_index);
     let Leadership::Leader { term, epoch } = *leader.leadership().borrow() else {
         panic!("no epoch")
     };
@@ -164,21 +164,21 @@ async fn leader_work_runs_on_the_leader_under_its_epoch_and_nowhere_else() {
         Envelope::new(actor(), Command::TrimJournal(trim))
     };
     let follower = cluster.handle(cluster.follower().await);
-    for refused in [
+    for result in [
         follower.propose_leader_work(&work(term, epoch), TIMEOUT).await,
         follower.propose(&work(term, epoch), TIMEOUT).await,
         leader.propose_leader_work(&work(term + 1, epoch), TIMEOUT).await,
         leader.propose_leader_work(&create("org"), TIMEOUT).await,
     ] {
-        assert!(matches!(refused, Err(ProposeError::NotLeader)), "{refused:?}");
+        assert!(matches!(result, Err(ProposeError::NotLeader)), "{result:?}");
     }
     let stale = peat_gateway_state::ids::Epoch(epoch.0 - 1);
     let fenced = leader.propose_leader_work(&work(term, stale), TIMEOUT).await.unwrap();
-    let Outcome::Refused(refusal) = fenced.outcome else { panic!("not rejected") };
-    assert_eq!(refusal.kind, RefusalKind::Fenced);
+    let Outcome::Refused(rejection) = fenced.outcome else { panic!("not rejected") };
+    assert_eq!(rejection.kind, RefusalKind::Fenced);
 
     let mut watched = leader.leadership();
-    cluster.stop(place).await;
+    cluster.stop(node_index).await;
     wait("the old leader follows", || match *watched.borrow_and_update() {
         Leadership::Follower => Ok(()),
         leading => Err(leading),
@@ -195,18 +195,18 @@ async fn leader_work_runs_on_the_leader_under_its_epoch_and_nowhere_else() {
 async fn without_a_quorum_writes_and_fresh_reads_fail() {
     let mut cluster = Cluster::of_three().await;
     let last = cluster.follower().await;
-    for place in (0..3).filter(|place| *place != last) {
-        cluster.kill(place);
+    for node_index in (0..3).filter(|node_index| *node_index != last) {
+        cluster.kill(node_index);
     }
     let handle = cluster.handle(last);
     wait("the node isn't ready", || handle.check_readiness().err().ok_or("ready")).await;
-    let refused = handle.propose(&create("lost"), Duration::from_secs(3)).await;
+    let result = handle.propose(&create("lost"), Duration::from_secs(3)).await;
     assert!(
-        matches!(refused, Err(ProposeError::Unavailable(_) | ProposeError::Unknown(_))),
-        "{refused:?}"
+        matches!(result, Err(ProposeError::Unavailable(_) | ProposeError::Unknown(_))),
+        "{result:?}"
     );
-    let refused = handle.read(Consistency::default(), Duration::from_millis(300)).await;
-    assert!(matches!(refused, Err(ReadIndexError::Unavailable(_))));
+    let result = handle.read(Consistency::default(), Duration::from_millis(300)).await;
+    assert!(matches!(result, Err(ReadIndexError::Unavailable(_))));
     let stale =
         Consistency { stale: true, max_staleness: Some(Duration::from_millis(1)), min_index: 0 };
     wait("the leader contact is stale", || match handle.check_readiness() {
@@ -214,8 +214,8 @@ async fn without_a_quorum_writes_and_fresh_reads_fail() {
         Ok(()) => Err("ready"),
     })
     .await;
-    let refused = handle.read(stale, TIMEOUT).await;
-    assert!(matches!(refused, Err(ReadIndexError::Stale { .. })));
+    let result = handle.read(stale, TIMEOUT).await;
+    assert!(matches!(result, Err(ReadIndexError::Stale { .. })));
     handle.read(at_least(1), TIMEOUT).await.unwrap();
 }
 
@@ -245,8 +245,8 @@ async fn oversized_command_is_rejected_before_it_is_sent() {
     cluster.wait_ready().await;
     let mut envelope = create("org");
     envelope.actor.request_id = "x".repeat(2 << 20);
-    let refused = cluster.handle(0).propose(&envelope, TIMEOUT).await;
-    assert!(matches!(refused, Err(ProposeError::TooLarge { .. })), "{refused:?}");
+    let result = cluster.handle(0).propose(&envelope, TIMEOUT).await;
+    assert!(matches!(result, Err(ProposeError::TooLarge { .. })), "{result:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,7 @@ use peat_gateway_cluster::{Consistency, MembershipOrder, Role};
 struct Prepared {
     cluster: Cluster,
     leader: usize,
-    set_back: usize,
+    rolled_back: usize,
     away: usize,
     copy: PathBuf,
 }
@@ -20,27 +20,27 @@ struct Prepared {
 async fn prepared() -> Prepared {
     let mut cluster = Cluster::of_three().await;
     let leader = cluster.leader().await;
-    let (set_back, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (rolled_back, away) = ((leader + 1) % 3, (leader + 2) % 3);
     write(&cluster.handle(leader), "early").await.unwrap();
-    cluster.stop(set_back).await;
-    let data_dir = cluster.configs[set_back].data_dir.clone();
+    cluster.stop(rolled_back).await;
+    let data_dir = cluster.configs[rolled_back].data_dir.clone();
     closed(&data_dir).await;
     let copy = data_dir.with_extension("copy");
     copy_directory(&data_dir, &copy);
-    cluster.start(set_back).await;
+    cluster.start(rolled_back).await;
     cluster.wait_ready().await;
     cluster.stop(away).await;
     for number in 0..20 {
         write(&cluster.handle(leader), &format!("late{number}")).await.unwrap();
     }
-    Prepared { cluster, leader, set_back, away, copy }
+    Prepared { cluster, leader, rolled_back, away, copy }
 }
 
 impl Prepared {
     /// Replaces the data directory with the old copy.
-    async fn put_back(&mut self) {
-        self.cluster.stop(self.set_back).await;
-        let data_dir = &self.cluster.configs[self.set_back].data_dir;
+    async fn restore_copy(&mut self) {
+        self.cluster.stop(self.rolled_back).await;
+        let data_dir = &self.cluster.configs[self.rolled_back].data_dir;
         closed(data_dir).await;
         fs::remove_dir_all(data_dir).unwrap();
         fs::rename(&self.copy, data_dir).unwrap();
@@ -48,11 +48,11 @@ impl Prepared {
 
     /// Waits until the node reports that it is out of service, and checks the reason.
     async fn wait_out_of_service(&self) {
-        let handle = self.cluster.handle(self.set_back);
+        let handle = self.cluster.handle(self.rolled_back);
         let reason = wait("the node is out of service", || {
             let alarms = handle.health().alarms;
-            let damaged = alarms.iter().find(|alarm| alarm.code == "damaged");
-            damaged.map(|alarm| alarm.detail.clone()).ok_or_else(|| handle.check_readiness())
+            let corrupt = alarms.iter().find(|alarm| alarm.code == "damaged");
+            corrupt.map(|alarm| alarm.detail.clone()).ok_or_else(|| handle.check_readiness())
         })
         .await;
         assert!(reason.contains("rolled back"), "{reason}");
@@ -72,8 +72,8 @@ impl Prepared {
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_a_rolled_back_disk_goes_out_of_service_without_affecting_others() {
     let mut prepared = prepared().await;
-    prepared.put_back().await;
-    prepared.cluster.start(prepared.set_back).await;
+    prepared.restore_copy().await;
+    prepared.cluster.start(prepared.rolled_back).await;
     prepared.wait_out_of_service().await;
     // The leader is unchanged, and the third node catches up after its return.
     let leading = prepared.cluster.handle(prepared.leader);
@@ -85,17 +85,17 @@ async fn node_with_a_rolled_back_disk_goes_out_of_service_without_affecting_othe
     write(&leading, "later").await.unwrap();
 
     // Restart before the removal, because a node that knows of its removal fails for that reason instead.
-    let node = prepared.cluster.handle(prepared.set_back).node_id();
-    prepared.cluster.stop(prepared.set_back).await;
-    closed(&prepared.cluster.configs[prepared.set_back].data_dir).await;
+    let node = prepared.cluster.handle(prepared.rolled_back).node_id();
+    prepared.cluster.stop(prepared.rolled_back).await;
+    closed(&prepared.cluster.configs[prepared.rolled_back].data_dir).await;
     let started =
-        peat_gateway_cluster::Node::start(prepared.cluster.configs[prepared.set_back].clone());
-    let refused = started.await.err().unwrap().to_string();
-    assert!(refused.contains("rolled back"), "{refused}");
+        peat_gateway_cluster::Node::start(prepared.cluster.configs[prepared.rolled_back].clone());
+    let error = started.await.err().unwrap().to_string();
+    assert!(error.contains("rolled back"), "{error}");
 
     // Follow the alarm's advice: remove the node, and join with an empty directory.
     let remove = MembershipOrder::Remove { node, forced: None };
-    prepared.cluster.order(prepared.leader, remove).await.unwrap();
+    prepared.cluster.change_members(prepared.leader, remove).await.unwrap();
     prepared.cluster.join(&[prepared.leader]).await;
     prepared.cluster.wait_members(3, 0).await;
 }
@@ -103,15 +103,19 @@ async fn node_with_a_rolled_back_disk_goes_out_of_service_without_affecting_othe
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_a_copied_disk_does_not_vote_until_all_members_confirm_it() {
     let mut prepared = prepared().await;
-    prepared.put_back().await;
+    prepared.restore_copy().await;
     // Only the leader knows of the last writes, and is killed before the other nodes return.
     prepared.cluster.kill(prepared.leader);
     closed(&prepared.cluster.configs[prepared.leader].data_dir).await;
-    prepared.cluster.start(prepared.set_back).await;
+    prepared.cluster.start(prepared.rolled_back).await;
     prepared.cluster.start(prepared.away).await;
     let waits = wait("the copy waits for the third node", || {
-        let reason =
-            prepared.cluster.handle(prepared.set_back).check_readiness().unwrap_err().to_string();
+        let reason = prepared
+            .cluster
+            .handle(prepared.rolled_back)
+            .check_readiness()
+            .unwrap_err()
+            .to_string();
         if reason.contains("is a copy") { Ok(reason) } else { Err(reason) }
     })
     .await;

@@ -15,7 +15,7 @@ const PROPOSERS: usize = 16;
 /// Starts three nodes with a long election timeout. A disk that stalls for a second, as after a
 /// build, must not cause an election here: a node that can't persist its vote can't report a
 /// proposal's outcome.
-async fn patient_cluster() -> Cluster {
+async fn long_timeout_cluster() -> Cluster {
     Cluster::of_three_with(|config| {
         config.timing.election_timeout_min = Duration::from_secs(3);
         config.timing.election_timeout_max = Duration::from_secs(5);
@@ -58,7 +58,7 @@ impl Proposers {
         Self { running, done, tasks }
     }
 
-    async fn go_on(&self, more: u64) {
+    async fn keep_running(&self, more: u64) {
         let target = self.done.load(Ordering::SeqCst) + more;
         wait("proposals are committed", || {
             let done = self.done.load(Ordering::SeqCst);
@@ -79,16 +79,19 @@ impl Proposers {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeated_leadership_transfers_fail_no_proposal() {
-    let cluster = patient_cluster().await;
+    let cluster = long_timeout_cluster().await;
     let proposers = Proposers::start(&cluster.running(), "org");
     for round in 0..10 {
-        proposers.go_on(200).await;
+        proposers.keep_running(200).await;
         let leader = cluster.leader().await;
         let began = Instant::now();
         cluster.nodes[leader].as_ref().unwrap().hand_on_leadership().await;
-        let handed = began.elapsed();
-        proposers.go_on(1).await;
-        println!("round {round}: transferred after {handed:?}, first commit {:?}", began.elapsed());
+        let transfer_time = began.elapsed();
+        proposers.keep_running(1).await;
+        println!(
+            "round {round}: transferred after {transfer_time:?}, first commit {:?}",
+            began.elapsed()
+        );
         wait("another node leads", || match cluster.handle(leader).leader() {
             Some(node) if node != cluster.handle(leader).node_id() => Ok(()),
             other => Err(other),
@@ -105,16 +108,18 @@ async fn repeated_leadership_transfers_fail_no_proposal() {
 #[tokio::test(flavor = "multi_thread")]
 async fn stopping_leader_completes_forwarded_proposals_with_no_unknown_outcome() {
     for round in 0..3 {
-        let mut cluster = patient_cluster().await;
+        let mut cluster = long_timeout_cluster().await;
         let leader = cluster.leader().await;
-        let others: Vec<_> =
-            (0..3).filter(|place| *place != leader).map(|place| cluster.handle(place)).collect();
+        let others: Vec<_> = (0..3)
+            .filter(|node_index| *node_index != leader)
+            .map(|node_index| cluster.handle(node_index))
+            .collect();
         let proposers = Proposers::start(&others, &format!("org{round}"));
-        proposers.go_on(300).await;
+        proposers.keep_running(300).await;
         let began = Instant::now();
         cluster.stop(leader).await;
         println!("round {round}: the leader stopped in {:?}", began.elapsed());
-        proposers.go_on(300).await;
+        proposers.keep_running(300).await;
         let all = proposers.finish().await;
         cluster.wait_agreement().await;
         let view = others[0].local_view();

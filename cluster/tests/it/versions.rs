@@ -19,7 +19,7 @@ fn acme() -> OrgId {
 }
 
 /// Records how a mesh node authenticates. This is leader work that requires version 5.
-async fn remember(handle: &Handle) -> Result<Outcome, ProposeError> {
+async fn record_mesh_auth(handle: &Handle) -> Result<Outcome, ProposeError> {
     let fence = match *handle.leadership().borrow() {
         Leadership::Leader { term, epoch } => Fence { term, epoch: Some(epoch) },
         Leadership::Follower => Fence { term: 0, epoch: None },
@@ -60,8 +60,8 @@ async fn create_formation(handle: &Handle, app: &str, mesh_id: &str) -> Formatio
 /// Returns the formations of `acme` and their slots, ordered by ID, from a node's local state.
 fn slots(handle: &Handle) -> Vec<(String, Option<u16>)> {
     let formations = query::formations(&handle.local_view(), &acme(), None, usize::MAX).unwrap();
-    let shown = formations.into_iter().map(|found| (found.app_id.to_string(), found.mesh_slot));
-    shown.collect()
+    let pairs = formations.into_iter().map(|found| (found.app_id.to_string(), found.mesh_slot));
+    pairs.collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -75,19 +75,19 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
     let wait_s = upgrade.automatic_in.expect("it is automatic").as_secs();
     assert!((80_000..=86_400).contains(&wait_s), "{wait_s}");
 
-    for place in 0..3 {
-        let handle = cluster.handle(place);
+    for node_index in 0..3 {
+        let handle = cluster.handle(node_index);
         cluster.wait_agreement().await;
         assert_eq!(handle.cluster_version(), FIRST_VERSION);
         let before = handle.local_status().last_log_index;
-        let refused = remember(&handle).await.expect_err("the cluster has the first version");
-        let ProposeError::TooNew { needed: 5, version: FIRST_VERSION, held_back } = refused else {
-            panic!("{refused}")
+        let error = record_mesh_auth(&handle).await.expect_err("the cluster has the first version");
+        let ProposeError::TooNew { needed: 5, version: FIRST_VERSION, held_back } = error else {
+            panic!("{error}")
         };
         assert!(held_back.contains("cluster upgrade"), "{held_back}");
         assert_eq!(handle.local_status().last_log_index, before, "it was proposed");
         // Commands of the cluster's current version still work.
-        write(&handle, &format!("org{place}")).await.unwrap();
+        write(&handle, &format!("org{node_index}")).await.unwrap();
     }
 
     // A member that is down blocks the upgrade, and the error names that member.
@@ -95,15 +95,12 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
     let name = cluster.configs[follower].name.clone();
     let leader = cluster.handle(cluster.leader().await);
     cluster.stop(follower).await;
-    let held_back = leader
-        .raise_version(actor(), Vec::new(), TIMEOUT)
-        .await
-        .expect_err("one is down")
-        .to_string();
+    let held_back =
+        leader.raise_version(actor(), Vec::new(), TIMEOUT).await.expect_err("one is down");
     let RaiseError::HeldBack(reason) = held_back else { panic!("{held_back}") };
     assert!(reason.contains(&name) && reason.contains("down"), "{reason}");
-    let refused = remember(&leader).await.expect_err("the cluster has the first version");
-    assert!(refused.to_string().contains(&name), "{refused}");
+    let error = record_mesh_auth(&leader).await.expect_err("the cluster has the first version");
+    assert!(error.to_string().contains(&name), "{error}");
     cluster.start(follower).await;
     cluster.wait_ready().await;
 
@@ -121,8 +118,10 @@ async fn command_of_a_new_version_is_proposed_only_after_an_operator_has_finishe
     for handle in cluster.running() {
         // A node that hasn't applied the upgrade yet first does a linearizable read. The command passes the
         // gate, and then fails because the formation is missing or the node isn't the leader.
-        match remember(&handle).await {
-            Ok(Outcome::Refused(refusal)) => assert_eq!(refusal.code, code::FORMATION_NOT_FOUND),
+        match record_mesh_auth(&handle).await {
+            Ok(Outcome::Refused(rejection)) => {
+                assert_eq!(rejection.code, code::FORMATION_NOT_FOUND)
+            }
             Err(ProposeError::NotLeader) => {}
             other => panic!("{other:?}"),
         }
@@ -155,8 +154,8 @@ async fn upgrade_is_finished_without_an_operator_once_every_member_agrees() {
     for (config, delay) in cluster.configs.iter_mut().zip(delays) {
         config.timing.upgrade_delay = delay;
     }
-    for place in 0..3 {
-        cluster.start(place).await;
+    for node_index in 0..3 {
+        cluster.start(node_index).await;
     }
     cluster.wait_ready().await;
     crate::support::initialize_at(&cluster.running(), FIRST_VERSION).await;
@@ -189,8 +188,7 @@ async fn upgrade_excludes_a_lost_member_by_id_but_never_one_that_responds() {
     let lost_id = cluster.handle(lost).node_id();
     cluster.stop(lost).await;
     let others = cluster.running().iter().map(Handle::node_id).collect();
-    let held_back =
-        leader.raise_version(actor(), others, TIMEOUT).await.expect_err("one is down").to_string();
+    let held_back = leader.raise_version(actor(), others, TIMEOUT).await.expect_err("one is down");
     let RaiseError::HeldBack(reason) = held_back else { panic!("{held_back}") };
     assert!(reason.contains(&format!("--without {lost_id}")), "{reason}");
     let raised = leader.raise_version(actor(), vec![lost_id], TIMEOUT).await.unwrap();
@@ -205,8 +203,8 @@ async fn upgrade_excludes_a_lost_member_by_id_but_never_one_that_responds() {
 #[tokio::test(flavor = "multi_thread")]
 async fn new_cluster_starts_at_the_highest_version_that_all_members_support() {
     let mut cluster = Cluster::configured(3, |_| {});
-    for place in 0..3 {
-        cluster.start(place).await;
+    for node_index in 0..3 {
+        cluster.start(node_index).await;
     }
     cluster.wait_ready().await;
     let leader = cluster.handle(cluster.leader().await);
@@ -250,9 +248,9 @@ async fn upgrade_assigns_formations_permanent_slots_that_match_on_all_nodes() {
     assert_eq!(node.propose(&delete, TIMEOUT).await.unwrap().outcome, Outcome::Done);
     assert_eq!(create_formation(&node, "d", "0000000D").await.mesh_slot, Some(1));
     drop(node);
-    for place in 0..3 {
-        cluster.stop(place).await;
-        cluster.start(place).await;
+    for node_index in 0..3 {
+        cluster.stop(node_index).await;
+        cluster.start(node_index).await;
         cluster.wait_ready().await;
     }
     cluster.wait_agreement().await;

@@ -120,8 +120,8 @@ mod tests {
             ("authorization: bearer canary", "HTTP header"),
             (" \u{feff}\n", "empty"),
         ] {
-            let refused = Secret::parse(text).unwrap_err().to_string();
-            assert!(refused.contains(reason) && !refused.contains("canary"), "{text}: {refused}");
+            let message = Secret::parse(text).unwrap_err().to_string();
+            assert!(message.contains(reason) && !message.contains("canary"), "{text}: {message}");
         }
         // Base64 padding is not an assignment.
         assert!(Secret::parse("Q0FOQVJZ=").is_ok());

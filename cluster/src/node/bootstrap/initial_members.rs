@@ -30,7 +30,7 @@ use crate::raft::Member;
 use crate::transport::tls::PeerCertificates;
 
 /// Delay between polling rounds. It is normal for a node not to be up yet.
-const ROUND_PAUSE: Duration = Duration::from_millis(200);
+const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 /// The reason for waiting is logged once every this many rounds.
 const ROUNDS_PER_LOG: u32 = 25;
 
@@ -38,7 +38,7 @@ const ROUNDS_PER_LOG: u32 = 25;
 pub(crate) struct Bootstrap<'a> {
     pub(crate) core: &'a Core,
     pub(crate) readiness: &'a Readiness,
-    pub(crate) introductions: &'a HandshakeClient,
+    pub(crate) handshakes: &'a HandshakeClient,
     pub(crate) versions: Versions<'a>,
     pub(crate) certificates: Option<&'a PeerCertificates>,
     pub(crate) config: &'a MembershipConfig,
@@ -59,7 +59,7 @@ pub(crate) enum Seeds {
 /// The outcome of a bootstrap.
 pub(super) enum BootstrapOutcome {
     /// The cluster exists, with this node in it.
-    Made,
+    Bootstrapped,
     /// The cluster exists without this node, which must send a join request to its members.
     Join(Vec<String>),
 }
@@ -77,7 +77,7 @@ enum Round {
 ///
 /// # Errors
 /// This node's own address isn't among them.
-pub(super) fn first_members(peers: &[String], own: &str) -> Result<Vec<String>, StartError> {
+pub(super) fn from_peers(peers: &[String], own: &str) -> Result<Vec<String>, StartError> {
     let mut sorted = peers.to_vec();
     sorted.sort();
     sorted.dedup();
@@ -94,7 +94,7 @@ pub(super) fn first_members(peers: &[String], own: &str) -> Result<Vec<String>, 
 ///
 /// # Errors
 /// The system's random number generator failed.
-fn mint() -> Result<[u8; 16], StartError> {
+fn generate_cluster_id() -> Result<[u8; 16], StartError> {
     let mut id = [0; 16];
     getrandom::fill(&mut id).map_err(|error| StartError::Bootstrap(error.to_string()))?;
     Ok(id)
@@ -104,12 +104,12 @@ fn mint() -> Result<[u8; 16], StartError> {
 ///
 /// The log is initialized before the cluster ID is stored. A node with an ID but no log counts as
 /// adopted, and would wait for the other initial members.
-pub(crate) async fn alone(core: &Core) -> Result<(), StartError> {
+pub(crate) async fn bootstrap_single_node(core: &Core) -> Result<(), StartError> {
     if core.cluster_id().is_some() {
         return Ok(());
     }
     initialize(core, BTreeMap::from([(core.node_id().0, core.member.clone())])).await?;
-    adopt_here(core, mint()?).await?;
+    adopt_locally(core, generate_cluster_id()?).await?;
     tracing::info!("bootstrapped a single-node cluster");
     Ok(())
 }
@@ -125,33 +125,33 @@ impl Bootstrap<'_> {
         loop {
             // Another node may have bootstrapped the cluster, or added this node.
             if self.core.raft.is_initialized().await.unwrap_or(false) {
-                return Ok(BootstrapOutcome::Made);
+                return Ok(BootstrapOutcome::Bootstrapped);
             }
             match self.round(&seeds).await? {
                 Round::Agreed(members) => {
                     let count = members.len();
                     initialize(self.core, members).await?;
                     tracing::info!(members = count, "initialized the cluster");
-                    return Ok(BootstrapOutcome::Made);
+                    return Ok(BootstrapOutcome::Bootstrapped);
                 }
                 Round::Join(addresses) => return Ok(BootstrapOutcome::Join(addresses)),
                 Round::Missing(missing) => {
-                    let waits_for = format!("bootstrap is waiting for {missing}");
+                    let reason = format!("bootstrap is waiting for {missing}");
                     if rounds % ROUNDS_PER_LOG == 0 {
-                        tracing::info!("{waits_for}");
+                        tracing::info!("{reason}");
                     }
                     rounds += 1;
-                    self.readiness.waits_for(Some(waits_for));
+                    self.readiness.set_waiting_for(Some(reason));
                 }
             }
-            tokio::time::sleep(ROUND_PAUSE).await;
+            tokio::time::sleep(ROUND_INTERVAL).await;
         }
     }
 
     async fn round(&self, seeds: &Seeds) -> Result<Round, StartError> {
         match seeds {
             Seeds::Listed { others, begins: None } => {
-                let found = match self.ask(others).await {
+                let found = match self.query(others).await {
                     Ok(found) => found,
                     Err(missing) => return Ok(Round::Missing(missing)),
                 };
@@ -168,7 +168,7 @@ impl Bootstrap<'_> {
             Seeds::Listed { others, begins: Some(begins) } => {
                 // Another node runs the bootstrap, but any node that responds may report an
                 // existing cluster.
-                for node in self.ask_any(others).await {
+                for node in self.query_any(others).await {
                     if let Some(ending) = self.existing(&node, false)? {
                         return Ok(ending);
                     }
@@ -187,18 +187,18 @@ impl Bootstrap<'_> {
             Err(missing) => return Ok(Round::Missing(missing)),
         };
         if let Some(certificates) = self.certificates {
-            certificates.found_by(addresses.clone());
+            certificates.set_discovered_names(addresses.clone());
         }
         let own = self.core.node_id().0;
         let mut nodes: BTreeMap<u64, IdentifiedNode> = BTreeMap::new();
         // Failures are tracked per address family, because a name may also resolve in a family on which
         // no node listens.
         let mut missing: [Option<String>; 2] = [None, None];
-        let asked = addresses
+        let queries = addresses
             .keys()
-            .map(|address| async move { (address, self.introductions.identify(address).await) });
-        for (address, answer) in join_all(asked).await {
-            match answer {
+            .map(|address| async move { (address, self.handshakes.identify(address).await) });
+        for (address, response) in join_all(queries).await {
+            match response {
                 Ok(node) => drop(nodes.insert(node.node_id, node)),
                 Err(why) => missing[usize::from(address.starts_with('['))] = Some(why),
             }
@@ -210,10 +210,10 @@ impl Bootstrap<'_> {
         }
         if let Some(orchestrator) = &self.config.orchestrator {
             let founders = orchestrator.borrow().clone();
-            return match self.other_founders(founders, &nodes) {
+            return match self.other_initial_members(founders, &nodes) {
                 Ok(others) => self.agree(others, true).await,
-                Err(waits_for) => {
-                    let reasons = [waits_for].into_iter().chain(missing.into_iter().flatten());
+                Err(reason) => {
+                    let reasons = [reason].into_iter().chain(missing.into_iter().flatten());
                     Ok(Round::Missing(reasons.collect::<Vec<_>>().join("; ")))
                 }
             };
@@ -226,21 +226,21 @@ impl Bootstrap<'_> {
                 nodes.len()
             )));
         }
-        let heard = |v6: bool| {
+        let has_responded = |v6: bool| {
             let named = addresses.keys().any(|address| address.starts_with('[') == v6);
             named && missing[usize::from(v6)].is_none()
         };
-        if !heard(false) && !heard(true) {
+        if !has_responded(false) && !has_responded(true) {
             let missing = missing.into_iter().flatten().next();
             return Ok(Round::Missing(missing.unwrap_or_else(|| "the names to resolve".into())));
         }
         if nodes.len() < expect || !nodes.contains_key(&own) {
             let found = nodes.len();
             let names = names.join(", ");
-            let own_is_there =
+            let includes_self =
                 if nodes.contains_key(&own) { "" } else { ", not including this node" };
             return Ok(Round::Missing(format!(
-                "{expect} nodes: the names {names} resolve to {found}{own_is_there}"
+                "{expect} nodes: the names {names} resolve to {found}{includes_self}"
             )));
         }
         if let Some((first, node)) = nodes.first_key_value()
@@ -257,7 +257,7 @@ impl Bootstrap<'_> {
     ///
     /// The same node initiates regardless of the number of initial members, so two nodes that are configured
     /// with different counts can't form two clusters.
-    fn other_founders(
+    fn other_initial_members(
         &self,
         founders: Founders,
         nodes: &BTreeMap<u64, IdentifiedNode>,
@@ -288,14 +288,14 @@ impl Bootstrap<'_> {
         }
     }
 
-    async fn ask(&self, addresses: &[String]) -> Result<Vec<IdentifiedNode>, String> {
-        let asked = addresses.iter().map(|address| self.introductions.identify(address));
-        join_all(asked).await.into_iter().collect()
+    async fn query(&self, addresses: &[String]) -> Result<Vec<IdentifiedNode>, String> {
+        let queries = addresses.iter().map(|address| self.handshakes.identify(address));
+        join_all(queries).await.into_iter().collect()
     }
 
-    async fn ask_any(&self, addresses: &[String]) -> Vec<IdentifiedNode> {
-        let asked = addresses.iter().map(|address| self.introductions.identify(address));
-        join_all(asked).await.into_iter().flatten().collect()
+    async fn query_any(&self, addresses: &[String]) -> Vec<IdentifiedNode> {
+        let queries = addresses.iter().map(|address| self.handshakes.identify(address));
+        join_all(queries).await.into_iter().flatten().collect()
     }
 
     /// Decides how to proceed if `node` belongs to a cluster that is running without this node.
@@ -353,7 +353,7 @@ impl Bootstrap<'_> {
                 if let Some(node) = found.iter().find(|node| node.cluster_id.is_some()) {
                     return Err(foreign(node, None));
                 }
-                adopt_here(self.core, mint()?).await?
+                adopt_locally(self.core, generate_cluster_id()?).await?
             }
         };
         if let Some(node) =
@@ -364,12 +364,12 @@ impl Bootstrap<'_> {
         let mut members = BTreeMap::new();
         members.insert(self.core.node_id().0, self.core.member.clone());
         for node in found {
-            if let Err(why) = self.versions.admits_version(node.versions) {
+            if let Err(why) = self.versions.check_member_version(node.versions) {
                 return Ok(Round::Missing(format!("{}: {why}", node.address)));
             }
-            let adopting = self.introductions.adopt(&node.address, node.node_id, cluster_id);
+            let adopting = self.handshakes.adopt(&node.address, node.node_id, cluster_id);
             match adopting.await {
-                Ok(belongs_to) if belongs_to == cluster_id => {}
+                Ok(bound_to) if bound_to == cluster_id => {}
                 Ok(other) => {
                     let node = IdentifiedNode { cluster_id: Some(other), ..node };
                     return Err(foreign(&node, Some(cluster_id)));
@@ -401,11 +401,14 @@ async fn resolve(names: &[String]) -> Result<BTreeMap<String, String>, String> {
     Ok(addresses)
 }
 
-pub(super) async fn adopt_here(core: &Core, cluster_id: [u8; 16]) -> Result<[u8; 16], StartError> {
+pub(super) async fn adopt_locally(
+    core: &Core,
+    cluster_id: [u8; 16],
+) -> Result<[u8; 16], StartError> {
     let (identity, store) = (core.identity.clone(), core.store.clone());
     let adopted = blocking(move || identity.adopt(&store, cluster_id)).await;
     match adopted {
-        Ok(belongs_to) => belongs_to.map_err(StartError::Bootstrap),
+        Ok(bound_to) => bound_to.map_err(StartError::Bootstrap),
         Err(error) => Err(StartError::Bootstrap(error.to_string())),
     }
 }
@@ -437,12 +440,12 @@ fn foreign(node: &IdentifiedNode, ours: Option<[u8; 16]>) -> StartError {
 
 #[cfg(test)]
 mod tests {
-    use super::first_members;
+    use super::from_peers;
 
     #[test]
     fn initial_members_are_sorted_deduplicated_and_include_this_node() {
         let peers: Vec<String> = ["b:1", "a:1", "b:1"].map(str::to_owned).to_vec();
-        assert_eq!(first_members(&peers, "b:1").expect("listed"), ["a:1", "b:1"]);
-        assert!(first_members(&peers, "c:1").is_err());
+        assert_eq!(from_peers(&peers, "b:1").expect("listed"), ["a:1", "b:1"]);
+        assert!(from_peers(&peers, "c:1").is_err());
     }
 }

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::core::Core;
 use super::departure::Exit;
 use super::handshake::HandshakeClient;
-use super::membership::message::answer_from_wire;
+use super::membership::message::result_from_wire;
 use super::membership::request::ChangeResult;
 use super::readiness::{Readiness, ready};
 use crate::config::ClusterConfig;
@@ -29,14 +29,14 @@ use crate::wire::stored::member_to_stored;
 use initial_members::{Bootstrap, BootstrapOutcome, Seeds};
 
 /// Delay between rounds of join requests.
-const JOIN_PAUSE: Duration = Duration::from_millis(500);
+const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The reason for waiting is logged once every this many rounds.
 const ROUNDS_PER_LOG: u32 = 10;
 
 /// How a new node is configured to bootstrap or join its cluster.
 pub(super) enum BootstrapMode {
-    Alone,
-    Together(Seeds),
+    SingleNode,
+    WithPeers(Seeds),
     Join(Vec<String>),
     Wait,
 }
@@ -51,7 +51,7 @@ impl BootstrapMode {
         let listed = if config.initial_peers.is_empty() {
             Vec::new()
         } else {
-            initial_members::first_members(&config.initial_peers, &config.peer_address)?
+            initial_members::from_peers(&config.initial_peers, &config.peer_address)?
         };
         let several = !membership.join.is_empty()
             || !membership.discover.is_empty()
@@ -74,32 +74,32 @@ impl BootstrapMode {
         }
         if !membership.discover.is_empty() {
             let names = membership.discover.clone();
-            return Self::Together(Seeds::Named { names, expect: membership.expect });
+            return Self::WithPeers(Seeds::Named { names, expect: membership.expect });
         }
         if listed.len() <= 1 {
-            return Self::Alone;
+            return Self::SingleNode;
         }
         let begins = (listed[0] != config.peer_address).then(|| listed[0].clone());
         listed.retain(|address| *address != config.peer_address);
-        Self::Together(Seeds::Listed { others: listed, begins })
+        Self::WithPeers(Seeds::Listed { others: listed, begins })
     }
 }
 
 /// Bootstraps or joins in the background. A permanent failure shuts the node down.
 pub(super) async fn run(
-    founding: BootstrapMode,
-    founder: Bootstrapper<'_>,
+    bootstrap_mode: BootstrapMode,
+    bootstrapper: Bootstrapper<'_>,
     failure: watch::Sender<Option<String>>,
     shutdown: CancellationToken,
 ) {
     let work = async {
-        match founding {
-            BootstrapMode::Together(seeds) => match founder.bootstrap.run(seeds).await? {
-                BootstrapOutcome::Made => Ok(()),
-                BootstrapOutcome::Join(addresses) => founder.join_cluster(&addresses).await,
+        match bootstrap_mode {
+            BootstrapMode::WithPeers(seeds) => match bootstrapper.bootstrap.run(seeds).await? {
+                BootstrapOutcome::Bootstrapped => Ok(()),
+                BootstrapOutcome::Join(addresses) => bootstrapper.join_cluster(&addresses).await,
             },
-            BootstrapMode::Join(addresses) => founder.join_cluster(&addresses).await,
-            BootstrapMode::Alone | BootstrapMode::Wait => Ok(()),
+            BootstrapMode::Join(addresses) => bootstrapper.join_cluster(&addresses).await,
+            BootstrapMode::SingleNode | BootstrapMode::Wait => Ok(()),
         }
     };
     tokio::select! {
@@ -115,10 +115,10 @@ pub(super) async fn run(
 pub(crate) struct Bootstrapper<'a> {
     pub(crate) core: &'a Core,
     pub(crate) readiness: &'a Readiness,
-    pub(crate) introductions: &'a HandshakeClient,
+    pub(crate) handshakes: &'a HandshakeClient,
     pub(crate) exit: &'a Exit,
     pub(crate) bootstrap: Bootstrap<'a>,
-    pub(crate) other_founders: &'a Option<Vec<String>>,
+    pub(crate) other_initial_members: &'a Option<Vec<String>>,
     pub(crate) apply_lag_max: u64,
 }
 
@@ -127,27 +127,27 @@ impl Bootstrapper<'_> {
     async fn join_cluster(&self, addresses: &[String]) -> Result<(), StartError> {
         let mut rounds = 0;
         while !self.core.raft.is_initialized().await.unwrap_or(false) {
-            let missing = match self.ask_to_join(addresses).await? {
+            let missing = match self.request_join(addresses).await? {
                 Ok(()) => "the log from the leader".to_owned(),
                 Err(missing) => missing,
             };
-            let waits_for = format!("this node is waiting for {missing}");
+            let reason = format!("this node is waiting for {missing}");
             if rounds % ROUNDS_PER_LOG == 0 {
-                tracing::info!("{waits_for}");
+                tracing::info!("{reason}");
             }
             rounds += 1;
-            self.readiness.waits_for(Some(waits_for));
-            tokio::time::sleep(JOIN_PAUSE).await;
+            self.readiness.set_waiting_for(Some(reason));
+            tokio::time::sleep(JOIN_RETRY_DELAY).await;
         }
         Ok(())
     }
 
     /// Sends a join request to each address once. The inner error describes what is missing.
-    async fn ask_to_join(&self, addresses: &[String]) -> Result<Result<(), String>, StartError> {
+    async fn request_join(&self, addresses: &[String]) -> Result<Result<(), String>, StartError> {
         // A member's response is more informative than a failure to reach another address.
-        let (mut answered, mut missing) = (None, String::new());
+        let (mut responded, mut missing) = (None, String::new());
         for address in addresses {
-            let found = match self.introductions.identify(address).await {
+            let found = match self.handshakes.identify(address).await {
                 Ok(found) => found,
                 Err(why) => {
                     missing = why;
@@ -162,7 +162,7 @@ impl Bootstrapper<'_> {
                 missing = format!("{address}, which doesn't belong to a cluster yet");
                 continue;
             };
-            let own = initial_members::adopt_here(self.core, cluster_id).await?;
+            let own = initial_members::adopt_locally(self.core, cluster_id).await?;
             if own != cluster_id {
                 return Err(StartError::Bootstrap(format!(
                     "this data directory belongs to cluster {}, but the node at {address} belongs to cluster {}; \
@@ -172,15 +172,17 @@ impl Bootstrapper<'_> {
                 )));
             }
             let member = member_to_stored(self.core.node_id().0, &self.core.member);
-            let asked =
-                self.introductions.join(address, cluster_id, member, self.core.boot_id).await;
-            answered = Some(match asked.map(answer_from_wire) {
+            let response =
+                self.handshakes.join(address, cluster_id, member, self.core.boot_id).await;
+            responded = Some(match response.map(result_from_wire) {
                 Ok(ChangeResult::Changed(_)) => return Ok(Ok(())),
-                Ok(ChangeResult::Refused(refusal)) if refusal.code == state_code::NODE_REMOVED => {
+                Ok(ChangeResult::Refused(rejection))
+                    if rejection.code == state_code::NODE_REMOVED =>
+                {
                     self.exit.leave(self.core).await;
-                    return Ok(Err(refusal.detail));
+                    return Ok(Err(rejection.detail));
                 }
-                Ok(ChangeResult::Refused(refusal)) => refusal.detail,
+                Ok(ChangeResult::Refused(rejection)) => rejection.detail,
                 Ok(ChangeResult::Nothing(why) | ChangeResult::Unknown(why)) => {
                     format!("{address}: {why}")
                 }
@@ -188,12 +190,12 @@ impl Bootstrapper<'_> {
                 Err(status) => format!("{address}: {}", status.message()),
             });
         }
-        Ok(Err(answered.unwrap_or_else(|| self.without_members(missing))))
+        Ok(Err(responded.unwrap_or_else(|| self.describe_missing_members(missing))))
     }
 
     /// Describes what is missing when no member responds. The last member may have exited while this node was
     /// joining, in which case the orchestrator knows what an operator can do.
-    fn without_members(&self, missing: String) -> String {
+    fn describe_missing_members(&self, missing: String) -> String {
         let orchestrator = self.bootstrap.config.orchestrator.as_ref();
         match orchestrator.map(|founders| founders.borrow().clone()) {
             Some(Founders::Nobody(reason)) => format!("{reason}; {missing}"),
@@ -202,31 +204,34 @@ impl Bootstrapper<'_> {
     }
 
     /// Bootstraps the configured cluster at an operator's request.
-    pub(crate) async fn found_cluster(&self, timeout: Duration) -> Result<(), MembershipError> {
+    pub(crate) async fn bootstrap_on_request(
+        &self,
+        timeout: Duration,
+    ) -> Result<(), MembershipError> {
         self.check_waiting().await?;
-        let made = async {
-            match self.other_founders.clone() {
+        let bootstrapping = async {
+            match self.other_initial_members.clone() {
                 Some(others) => {
                     let seeds = Seeds::Listed { others, begins: None };
                     match self.bootstrap.run(seeds).await? {
-                        BootstrapOutcome::Made => Ok(()),
+                        BootstrapOutcome::Bootstrapped => Ok(()),
                         BootstrapOutcome::Join(addresses) => self.join_cluster(&addresses).await,
                     }
                 }
-                None => initial_members::alone(self.core).await,
+                None => initial_members::bootstrap_single_node(self.core).await,
             }
         };
-        self.operators_word(made, timeout).await
+        self.with_request_timeout(bootstrapping, timeout).await
     }
 
     /// Joins a cluster at an operator's request.
-    pub(crate) async fn join_on_order(
+    pub(crate) async fn join_on_request(
         &self,
         addresses: &[String],
         timeout: Duration,
     ) -> Result<(), MembershipError> {
         self.check_waiting().await?;
-        self.operators_word(self.join_cluster(addresses), timeout).await
+        self.with_request_timeout(self.join_cluster(addresses), timeout).await
     }
 
     async fn check_waiting(&self) -> Result<(), MembershipError> {
@@ -234,7 +239,7 @@ impl Bootstrapper<'_> {
             return Ok(());
         }
         let cluster = self.core.cluster_id().map(hex::encode).unwrap_or_default();
-        Err(MembershipError::refused(
+        Err(MembershipError::rejected(
             RefusalKind::Conflict,
             code::ALREADY_IN_A_CLUSTER,
             format!(
@@ -245,17 +250,17 @@ impl Bootstrapper<'_> {
     }
 
     /// Applies a timeout to an operator's request. Progress is durable, so the request can be retried.
-    async fn operators_word(
+    async fn with_request_timeout(
         &self,
         work: impl Future<Output = Result<(), StartError>>,
         timeout: Duration,
     ) -> Result<(), MembershipError> {
         match tokio::time::timeout(timeout, work).await {
             Ok(Ok(())) => {
-                self.readiness.waits_for(None);
+                self.readiness.set_waiting_for(None);
                 Ok(())
             }
-            Ok(Err(error)) => Err(MembershipError::refused(
+            Ok(Err(error)) => Err(MembershipError::rejected(
                 RefusalKind::Conflict,
                 code::FOREIGN_CLUSTER,
                 error.to_string(),

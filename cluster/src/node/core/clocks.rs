@@ -48,7 +48,7 @@ pub(crate) struct Clocks {
     last_stamp_ms: AtomicU64,
     /// The offset that a test adds to this node's clock.
     #[cfg(test)]
-    planted_ms: AtomicU64,
+    injected_offset_ms: AtomicU64,
 }
 
 impl Clocks {
@@ -60,23 +60,23 @@ impl Clocks {
             needed: Notify::new(),
             last_stamp_ms: AtomicU64::new(0),
             #[cfg(test)]
-            planted_ms: Default::default(),
+            injected_offset_ms: Default::default(),
         }
     }
 
     /// This node's clock: Unix time in ms.
     pub(crate) fn now_ms(&self) -> u64 {
         #[cfg(test)]
-        return wall_ms() + self.planted_ms.load(Ordering::Relaxed);
+        return wall_ms() + self.injected_offset_ms.load(Ordering::Relaxed);
         #[cfg(not(test))]
         wall_ms()
     }
 
     /// Sets this node's clock ahead of the machine's by `late`.
     #[cfg(test)]
-    pub(crate) fn plant(&self, late: Duration) {
+    pub(crate) fn inject(&self, late: Duration) {
         let late_ms = late.as_millis() as u64;
-        self.planted_ms.store(late_ms, Ordering::Relaxed);
+        self.injected_offset_ms.store(late_ms, Ordering::Relaxed);
     }
 
     /// How far this node's clock is ahead of the median, in ms; `None` until a quorum has reported its time.
@@ -97,8 +97,8 @@ impl Clocks {
     /// # Errors
     /// A message that reports how far the clock is from the median.
     async fn check(&self) -> Result<(), String> {
-        let asked = *self.rounds.borrow() > 0;
-        if asked && self.wrong_by().is_none() {
+        let has_completed_round = *self.rounds.borrow() > 0;
+        if has_completed_round && self.excess_offset_ms().is_none() {
             return Ok(());
         }
         let mut rounds = self.rounds.subscribe();
@@ -124,17 +124,17 @@ impl Clocks {
 
     /// Describes the clock's offset if it is too large to timestamp proposals.
     pub(crate) fn problem(&self) -> Option<String> {
-        self.wrong_by().map(describe)
+        self.excess_offset_ms().map(describe)
     }
 
     /// Returns the clock's offset if it exceeds the tolerance.
-    fn wrong_by(&self) -> Option<i64> {
+    fn excess_offset_ms(&self) -> Option<i64> {
         self.offset_ms().filter(|offset_ms| offset_ms.unsigned_abs() > OFFSET_MS_MAX)
     }
 
     /// Updates the median from the voters' readings. Returns `false`, and changes nothing, without
     /// a quorum of readings.
-    pub(crate) fn take(&self, voters: usize, readings: &BTreeMap<u64, Reading>) -> bool {
+    pub(crate) fn update(&self, voters: usize, readings: &BTreeMap<u64, Reading>) -> bool {
         if voters == 0 || readings.len() < voters / 2 + 1 {
             return false;
         }
@@ -160,9 +160,9 @@ fn lower_median(mut times: Vec<u64>) -> u64 {
 }
 
 pub(crate) fn describe(offset_ms: i64) -> String {
-    let way = if offset_ms > 0 { "ahead of" } else { "behind" };
+    let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
     format!(
-        "this node's clock is {} s {way} the median of the voters' clocks, and the limit is {} s; correct \
+        "this node's clock is {} s {direction} the median of the voters' clocks, and the limit is {} s; correct \
          the clock and synchronize it with a time server",
         offset_ms.unsigned_abs() / 1_000,
         OFFSET_MS_MAX / 1_000
@@ -192,16 +192,16 @@ mod tests {
         let clocks = Clocks::new();
         let now_ms = clocks.now_ms();
         let at = Instant::now();
-        let told = readings(at, &[(1, now_ms), (2, now_ms + 60_000), (3, now_ms + 2_000)]);
-        assert!(clocks.take(3, &told));
+        let reported = readings(at, &[(1, now_ms), (2, now_ms + 60_000), (3, now_ms + 2_000)]);
+        assert!(clocks.update(3, &reported));
         assert_eq!([1, 2, 3].map(|node| clocks.is_wrong(node)), [false, true, false]);
         // This node's clock matches that of node 1.
         assert!((1_000..=2_500).contains(&clocks.offset_ms().unwrap().unsigned_abs()));
         assert_eq!(clocks.check().await, Ok(()));
-        clocks.plant(Duration::from_secs(60));
+        clocks.inject(Duration::from_secs(60));
         let reason = clocks.check().await.unwrap_err();
         assert!(reason.contains("ahead of the median"), "{reason}");
-        clocks.plant(Duration::ZERO);
+        clocks.inject(Duration::ZERO);
         assert_eq!(clocks.check().await, Ok(()));
     }
 
@@ -209,8 +209,8 @@ mod tests {
     async fn no_clock_is_flagged_without_a_quorum_of_readings() {
         let clocks = Clocks::new();
         let far = clocks.now_ms() + 3_600_000;
-        let told = readings(Instant::now(), &[(2, far)]);
-        assert!(!clocks.take(0, &told) && !clocks.take(3, &told));
+        let reported = readings(Instant::now(), &[(2, far)]);
+        assert!(!clocks.update(0, &reported) && !clocks.update(3, &reported));
         assert_eq!((clocks.offset_ms(), clocks.is_wrong(2)), (None, false));
         assert_eq!(clocks.check().await, Ok(()));
     }
@@ -223,8 +223,8 @@ mod tests {
         clocks.needed.notified().await;
         assert!(!stamped.is_finished());
         let later = clocks.now_ms() + 60_000;
-        clocks.plant(Duration::from_secs(60));
-        clocks.take(1, &readings(Instant::now(), &[(1, later)]));
+        clocks.inject(Duration::from_secs(60));
+        clocks.update(1, &readings(Instant::now(), &[(1, later)]));
         assert!(stamped.await.unwrap().unwrap() >= later);
     }
 }

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 /// latest commit index.
 pub(crate) struct LeaderContact {
     start: Instant,
-    heard: AtomicInstant,
-    taken_in: AtomicInstant,
+    received: AtomicInstant,
+    processed: AtomicInstant,
     /// The highest commit index in the heartbeats that consensus has processed.
     committed: AtomicU64,
 }
@@ -24,41 +24,41 @@ impl LeaderContact {
     pub(crate) fn new() -> Self {
         Self {
             start: Instant::now(),
-            heard: AtomicInstant::default(),
-            taken_in: AtomicInstant::default(),
+            received: AtomicInstant::default(),
+            processed: AtomicInstant::default(),
             committed: AtomicU64::new(0),
         }
     }
 
     /// Records that a message from a leader arrived at `when`.
-    pub(crate) fn heard(&self, when: Instant) {
+    pub(crate) fn record(&self, when: Instant) {
         let elapsed_ms = when.saturating_duration_since(self.start).as_millis() as u64;
-        self.heard.0.fetch_max(elapsed_ms + 1, Ordering::Relaxed);
+        self.received.0.fetch_max(elapsed_ms + 1, Ordering::Relaxed);
     }
 
     /// Records that Raft has processed a leader's message, along with the commit index in that message.
-    pub(crate) fn taken_in(&self, when: Instant, committed: u64) {
-        self.heard(when);
+    pub(crate) fn record_processed(&self, when: Instant, committed: u64) {
+        self.record(when);
         // The index is stored first, so that a reader that sees the new time also sees what was
         // committed by then.
         self.committed.fetch_max(committed, Ordering::Release);
         let elapsed_ms = when.saturating_duration_since(self.start).as_millis() as u64;
-        self.taken_in.0.fetch_max(elapsed_ms + 1, Ordering::Release);
+        self.processed.0.fetch_max(elapsed_ms + 1, Ordering::Release);
     }
 
     /// Time since the last message from a leader arrived; `None` if none has.
     pub(crate) fn age(&self) -> Option<Duration> {
-        self.age_of(&self.heard)
+        self.age_of(&self.received)
     }
 
     /// Returns the age of the last processed heartbeat, and the commit index known by then.
     pub(crate) fn known(&self) -> Option<(Duration, u64)> {
-        let age = self.age_of(&self.taken_in)?;
+        let age = self.age_of(&self.processed)?;
         Some((age, self.committed.load(Ordering::Acquire)))
     }
 
-    fn age_of(&self, moment: &AtomicInstant) -> Option<Duration> {
-        let last_ms = moment.0.load(Ordering::Acquire).checked_sub(1)?;
+    fn age_of(&self, instant: &AtomicInstant) -> Option<Duration> {
+        let last_ms = instant.0.load(Ordering::Acquire).checked_sub(1)?;
         Some(self.start.elapsed().saturating_sub(Duration::from_millis(last_ms)))
     }
 }
@@ -74,18 +74,18 @@ mod tests {
         let contact = LeaderContact::new();
         assert_eq!(contact.age(), None);
         let now = Instant::now();
-        contact.heard(now);
-        contact.heard(now.checked_sub(Duration::from_millis(1)).unwrap_or(now));
+        contact.record(now);
+        contact.record(now.checked_sub(Duration::from_millis(1)).unwrap_or(now));
         assert!(contact.age().expect("heard") < Duration::from_secs(60));
     }
 
     #[test]
     fn commit_index_is_known_only_after_raft_processes_the_message() {
         let contact = LeaderContact::new();
-        contact.heard(Instant::now());
+        contact.record(Instant::now());
         assert_eq!(contact.known(), None);
-        contact.taken_in(Instant::now(), 7);
-        contact.taken_in(Instant::now(), 5);
+        contact.record_processed(Instant::now(), 7);
+        contact.record_processed(Instant::now(), 5);
         assert_eq!(contact.known().expect("processed").1, 7);
     }
 }

@@ -14,14 +14,14 @@ pub(crate) struct ConfirmedDisk(Arc<watch::Sender<DiskConfirmation>>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DiskConfirmation {
-    Asking,
+    Pending,
     Confirmed,
     SetBack,
 }
 
 impl Default for ConfirmedDisk {
     fn default() -> Self {
-        Self(Arc::new(watch::Sender::new(DiskConfirmation::Asking)))
+        Self(Arc::new(watch::Sender::new(DiskConfirmation::Pending)))
     }
 }
 
@@ -39,15 +39,16 @@ impl ConfirmedDisk {
         if self.is_confirmed() {
             return Ok(());
         }
-        let mut standing = self.0.subscribe();
-        let known = standing.wait_for(|standing| *standing != DiskConfirmation::Asking).await;
-        match known.map(|standing| *standing) {
+        let mut confirmation = self.0.subscribe();
+        let known =
+            confirmation.wait_for(|confirmation| *confirmation != DiskConfirmation::Pending).await;
+        match known.map(|confirmation| *confirmation) {
             Ok(DiskConfirmation::Confirmed) => Ok(()),
             _ => Err(out_of_service("its disk was rolled back")),
         }
     }
 
-    pub(crate) fn set(&self, standing: DiskConfirmation) {
-        self.0.send_replace(standing);
+    pub(crate) fn set(&self, confirmation: DiskConfirmation) {
+        self.0.send_replace(confirmation);
     }
 }

@@ -27,9 +27,9 @@ use contact::LeaderContact;
 use disk::ConfirmedDisk;
 
 /// Delay between leader lookups. A leader change cuts the delay short.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(25);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(25);
 /// The reason returned to waiting callers once Raft has shut down on this node.
-pub(super) const ENDING: &str = "this node is shutting down";
+pub(super) const SHUTTING_DOWN: &str = "this node is shutting down";
 
 /// This node's Raft instance.
 pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
@@ -93,13 +93,13 @@ impl Core {
     }
 
     /// Why this node is permanently out of service, if it is.
-    pub(crate) fn damaged(&self) -> Option<String> {
+    pub(crate) fn corruption(&self) -> Option<String> {
         self.health.detail(AlarmCode::Damaged)
     }
 
     /// Enables elections only while this node is eligible to lead. Called whenever an alarm changes the
     /// node's eligibility.
-    pub(crate) fn mind_campaigns(&self) {
+    pub(crate) fn update_election_eligibility(&self) {
         self.raft.runtime_config().elect(self.health.may_lead() && self.disk.is_confirmed());
     }
 
@@ -128,7 +128,7 @@ impl Core {
     }
 
     /// Whether this node has recently heard from a leader, and so can learn the outcome of its proposals.
-    pub(crate) fn is_in_touch(&self) -> bool {
+    pub(crate) fn has_leader_contact(&self) -> bool {
         self.leader_age().is_some_and(|age| age <= self.timing.election_timeout_max)
     }
 
@@ -150,11 +150,11 @@ impl Core {
 
     /// Records the last quorum ack as contact with a leader, so that this node still has a
     /// recent contact right after losing leadership.
-    pub(crate) fn note_quorum(&self) {
-        let answered = self.quorum_age().and_then(|age| std::time::Instant::now().checked_sub(age));
-        match answered {
-            Some(answered) if self.has_applied_all() => self.contact.taken_in(answered, 0),
-            Some(answered) => self.contact.heard(answered),
+    pub(crate) fn record_quorum_ack(&self) {
+        let acked_at = self.quorum_age().and_then(|age| std::time::Instant::now().checked_sub(age));
+        match acked_at {
+            Some(acked_at) if self.has_applied_all() => self.contact.record_processed(acked_at, 0),
+            Some(acked_at) => self.contact.record(acked_at),
             None => {}
         }
     }

@@ -28,14 +28,14 @@ use crate::raft::Member;
 /// Interval between announcements while this node is in contact with the leader.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between announcements without leader contact, when this node may have been removed.
-const INTERVAL_ALONE: Duration = Duration::from_millis(500);
+const INTERVAL_WITHOUT_LEADER: Duration = Duration::from_millis(500);
 /// Timeout for one announcement.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Announces this node to the leader, and acts on the response.
 pub(crate) struct Announcer<'a> {
     pub(crate) core: &'a Core,
-    pub(crate) orders: MembershipRouter,
+    pub(crate) membership_router: MembershipRouter,
     pub(crate) exit: &'a Exit,
 }
 
@@ -52,7 +52,7 @@ impl Announcer<'_> {
         };
         let known = membership.membership().get_node(&own);
         let target = others.iter().find(|(node, _)| Some(**node) == leader);
-        let answer = if leader == Some(own) {
+        let response = if leader == Some(own) {
             // The leader announces to itself. Its configured details change only with a restart.
             let same = known.is_some_and(|known| {
                 Member { learner_only: known.learner_only, ..self.core.member.clone() } == *known
@@ -60,40 +60,42 @@ impl Announcer<'_> {
             if same {
                 return;
             }
-            self.orders.change_here(request, Instant::now() + TIMEOUT).await
+            self.membership_router.change_locally(request, Instant::now() + TIMEOUT).await
         } else {
             let any = || others.get(turn % others.len().max(1));
-            let heard = self.core.leader_age().is_some_and(|age| age < INTERVAL);
-            let Some((node, member)) = target.filter(|_| heard).or_else(any) else { return };
+            let has_leader_contact = self.core.leader_age().is_some_and(|age| age < INTERVAL);
+            let Some((node, member)) = target.filter(|_| has_leader_contact).or_else(any) else {
+                return;
+            };
             let peer = self.core.peers.peer(**node, &member.peer_address);
-            let ask = async {
+            let send = async {
                 let mut client = peer.cluster()?;
                 let call = peer.request(message::to_wire(&request, TIMEOUT))?;
                 client.change_membership(call).await
             };
-            match tokio::time::timeout(TIMEOUT, ask).await {
-                Ok(Ok(answer)) => message::answer_from_wire(answer.into_inner()),
-                Ok(Err(status)) => return self.refused_by_member(&status).await,
+            match tokio::time::timeout(TIMEOUT, send).await {
+                Ok(Ok(response)) => message::result_from_wire(response.into_inner()),
+                Ok(Err(status)) => return self.rejected_by_member(&status).await,
                 Err(_) => return,
             }
         };
-        self.answered(answer).await;
+        self.handle_result(response).await;
     }
 
-    async fn refused_by_member(&self, status: &Status) {
-        if !self.exit.note_removal(self.core, status).await {
+    async fn rejected_by_member(&self, status: &Status) {
+        if !self.exit.handle_removal(self.core, status).await {
             tracing::debug!(%status, "could not announce this node");
         }
     }
 
-    async fn answered(&self, answer: ChangeResult) {
-        let ChangeResult::Refused(refusal) = answer else { return };
-        match refusal.code.as_str() {
+    async fn handle_result(&self, response: ChangeResult) {
+        let ChangeResult::Refused(rejection) = response else { return };
+        match rejection.code.as_str() {
             state_code::NODE_REMOVED => self.exit.leave(self.core).await,
             code::DUPLICATE_NODE => {
-                self.exit.note_duplicate(refusal.detail);
+                self.exit.handle_duplicate(rejection.detail);
             }
-            _ => tracing::warn!(reason = refusal.detail, "the leader rejected this node"),
+            _ => tracing::warn!(reason = rejection.detail, "the leader rejected this node"),
         }
     }
 }
@@ -110,11 +112,12 @@ pub(crate) async fn run(announcer: Announcer<'_>, shutdown: CancellationToken) {
             }
             turn = turn.wrapping_add(1);
         }
-        let heard = announcer.core.leader_age().is_some_and(|age| age < INTERVAL);
-        let pause = if heard && initialized { INTERVAL } else { INTERVAL_ALONE };
+        let has_leader_contact = announcer.core.leader_age().is_some_and(|age| age < INTERVAL);
+        let delay =
+            if has_leader_contact && initialized { INTERVAL } else { INTERVAL_WITHOUT_LEADER };
         tokio::select! {
             () = shutdown.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(delay) => {}
         }
     }
 }

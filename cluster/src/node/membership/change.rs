@@ -96,7 +96,7 @@ impl MembershipState {
 pub(crate) struct Members<'a> {
     pub(crate) core: &'a Core,
     pub(crate) state: &'a MembershipState,
-    pub(crate) introductions: &'a HandshakeClient,
+    pub(crate) handshakes: &'a HandshakeClient,
     pub(crate) versions: Versions<'a>,
     pub(crate) proposals: Proposals<'a>,
 }
@@ -104,7 +104,7 @@ pub(crate) struct Members<'a> {
 impl Members<'_> {
     /// Returns the current leadership and membership, or the response for the caller if this node
     /// currently can't make a change.
-    pub(super) async fn standing(&self) -> Result<MembershipContext, ChangeResult> {
+    pub(super) async fn context(&self) -> Result<MembershipContext, ChangeResult> {
         let not_leader = || ChangeResult::NotLeader(self.core.leader().map(|leader| leader.0));
         let Leadership::Leader { term, epoch } = *self.core.leadership.borrow() else {
             return Err(match self.core.leader() {
@@ -134,18 +134,18 @@ impl Members<'_> {
     /// Commits the audit record that must precede a change, and returns its log index.
     pub(super) async fn record(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         actor: &Actor,
         change: MembershipChange,
     ) -> Result<u64, ChangeResult> {
-        let command = RecordMembership { fence: standing.fence, change };
+        let command = RecordMembership { fence: context.fence, change };
         let envelope = Envelope::new(actor.clone(), Command::RecordMembership(command));
         match self.proposals.propose_leader_work(&envelope, RECORD_TIMEOUT).await {
             Ok(committed) => match committed.outcome {
-                Outcome::Refused(refusal) if refusal.kind == RefusalKind::Fenced => {
+                Outcome::Refused(rejection) if rejection.kind == RefusalKind::Fenced => {
                     Err(ChangeResult::NotLeader(None))
                 }
-                Outcome::Refused(refusal) => Err(ChangeResult::Refused(refusal)),
+                Outcome::Refused(rejection) => Err(ChangeResult::Refused(rejection)),
                 _ => Ok(committed.applied_index),
             },
             Err(ProposeError::Unknown(reason)) => Err(ChangeResult::Unknown(reason)),
@@ -156,19 +156,19 @@ impl Members<'_> {
 
     /// Records a plan and makes the change, unless the membership has changed since the plan was
     /// validated.
-    pub(super) async fn make(
+    pub(super) async fn apply_plan(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         actor: &Actor,
         plan: Plan,
         deadline: Instant,
     ) -> Result<MembershipChanged, ChangeResult> {
         tracing::info!(change = ?plan.record, by = actor.principal, "changing membership");
-        let index = self.record(standing, actor, plan.record).await?;
+        let index = self.record(context, actor, plan.record).await?;
         let conditions = [
-            Precondition::CommittedLeaderId { committed_leader_id: standing.leader },
+            Precondition::CommittedLeaderId { committed_leader_id: context.leader },
             Precondition::LastMembershipLogId {
-                last_membership_log_id: *standing.membership.log_id(),
+                last_membership_log_id: *context.membership.log_id(),
             },
         ];
         let changing = self.core.raft.change_membership_if(plan.changes, false, conditions);

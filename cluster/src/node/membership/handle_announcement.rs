@@ -9,22 +9,22 @@ use peat_gateway_state::outcome::RefusalKind;
 
 use super::change::{Changes, Members, MembershipContext, Plan, record_of};
 use super::request::{Announcement, ChangeResult};
-use super::validation::{duplicate, refused};
+use super::validation::{duplicate, rejected};
 use crate::membership::code;
 use crate::raft::Member;
 
 impl Members<'_> {
     /// Validates a member's announcement. Returns a plan if the member's name or addresses have
     /// changed.
-    pub(super) async fn hear(
+    pub(super) async fn handle_announcement(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         announced: Announcement,
     ) -> Result<Option<Plan>, ChangeResult> {
         let node = announced.node_id;
-        let Some(known) = standing.member(node) else {
+        let Some(known) = context.member(node) else {
             self.check_not_removed(node)?;
-            return Err(refused(
+            return Err(rejected(
                 RefusalKind::Conflict,
                 code::NOT_A_MEMBER,
                 format!(
@@ -66,7 +66,7 @@ impl Members<'_> {
         if seen == Some(announced.boot_id) {
             return Ok(());
         }
-        self.check_gone(announced, known).await?;
+        self.check_no_duplicate(announced, known).await?;
         let mut boots = self.state.boots.lock().unwrap_or_else(PoisonError::into_inner);
         boots.insert(node, announced.boot_id);
         Ok(())
@@ -83,20 +83,20 @@ impl Members<'_> {
             return Ok(());
         }
         match self.core.membership().membership().get_node(&node) {
-            Some(known) => self.check_gone(announced, known).await,
+            Some(known) => self.check_no_duplicate(announced, known).await,
             None => Ok(()),
         }
     }
 
     /// Rejects a process if another one with the same ID is running at the member's known address.
-    async fn check_gone(
+    async fn check_no_duplicate(
         &self,
         announced: &Announcement,
         known: &Member,
     ) -> Result<(), ChangeResult> {
         let node = announced.node_id;
         // If there is no response, or a different node responds, the earlier process is gone.
-        if let Ok(found) = self.introductions.identify(&known.peer_address).await
+        if let Ok(found) = self.handshakes.identify(&known.peer_address).await
             && found.node_id == node
             && found.boot_id != announced.boot_id
         {

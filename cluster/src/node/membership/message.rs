@@ -13,22 +13,22 @@ use crate::wire::stored::member_to_stored;
 
 pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::MembershipRequest {
     let order = match &request.order {
-        Operation::Asked(MembershipOrder::Add { peer_address, learner_only }) => {
+        Operation::Operator(MembershipOrder::Add { peer_address, learner_only }) => {
             Wire::Add(proto::AddMember {
                 peer_address: peer_address.clone(),
                 learner_only: *learner_only,
             })
         }
-        Operation::Asked(MembershipOrder::Promote { node, replaces }) => {
+        Operation::Operator(MembershipOrder::Promote { node, replaces }) => {
             Wire::Promote(proto::PromoteMember {
                 node_id: node.0,
                 replaces: replaces.map_or(0, |node| node.0),
             })
         }
-        Operation::Asked(MembershipOrder::Remove { node, forced }) => {
+        Operation::Operator(MembershipOrder::Remove { node, forced }) => {
             Wire::Remove(proto::RemoveMember { node_id: node.0, forced: forced.clone() })
         }
-        Operation::Asked(MembershipOrder::Transfer { to }) => {
+        Operation::Operator(MembershipOrder::Transfer { to }) => {
             Wire::Transfer(proto::TransferLeadership { node_id: to.map_or(0, |node| node.0) })
         }
         Operation::Join(node) => Wire::Join(proto::JoinMember {
@@ -54,20 +54,20 @@ pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::Membership
 pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, String> {
     let node = |id: u64| (id != 0).then_some(NodeId(id));
     let order = match message.order.ok_or("the request type is unknown to this build")? {
-        Wire::Add(add) => Operation::Asked(MembershipOrder::Add {
+        Wire::Add(add) => Operation::Operator(MembershipOrder::Add {
             peer_address: add.peer_address,
             learner_only: add.learner_only,
         }),
-        Wire::Promote(promote) => Operation::Asked(MembershipOrder::Promote {
+        Wire::Promote(promote) => Operation::Operator(MembershipOrder::Promote {
             node: NodeId(promote.node_id),
             replaces: node(promote.replaces),
         }),
-        Wire::Remove(remove) => Operation::Asked(MembershipOrder::Remove {
+        Wire::Remove(remove) => Operation::Operator(MembershipOrder::Remove {
             node: NodeId(remove.node_id),
             forced: remove.forced,
         }),
         Wire::Transfer(transfer) => {
-            Operation::Asked(MembershipOrder::Transfer { to: node(transfer.node_id) })
+            Operation::Operator(MembershipOrder::Transfer { to: node(transfer.node_id) })
         }
         Wire::Join(join) => Operation::Join(announced(join.member, join.boot_id)?),
         Wire::Announce(node) => Operation::Announce(announced(node.member, node.boot_id)?),
@@ -92,9 +92,9 @@ pub(crate) fn announced(
     Ok(Announcement { node_id: member.node_id, member: member.into(), boot_id })
 }
 
-pub(super) fn answer_to_wire(answer: ChangeResult) -> proto::MembershipResponse {
+pub(super) fn result_to_wire(result: ChangeResult) -> proto::MembershipResponse {
     use proto::membership_response::Result as Wire;
-    let result = match answer {
+    let result = match result {
         ChangeResult::Changed(changed) => Wire::Changed(proto::MembershipChanged {
             membership_index: changed.membership,
             node_id: changed.node.0,
@@ -103,14 +103,14 @@ pub(super) fn answer_to_wire(answer: ChangeResult) -> proto::MembershipResponse 
         ChangeResult::NotLeader(leader) => {
             Wire::NotLeader(proto::NotLeader { leader: leader.unwrap_or_default() })
         }
-        ChangeResult::Refused(refusal) => Wire::Refused(codec::encode(&refusal).into()),
+        ChangeResult::Refused(rejection) => Wire::Refused(codec::encode(&rejection).into()),
         ChangeResult::Nothing(reason) => Wire::Unavailable(reason),
         ChangeResult::Unknown(reason) => Wire::Unknown(reason),
     };
     proto::MembershipResponse { result: Some(result) }
 }
 
-pub(crate) fn answer_from_wire(response: proto::MembershipResponse) -> ChangeResult {
+pub(crate) fn result_from_wire(response: proto::MembershipResponse) -> ChangeResult {
     use proto::membership_response::Result as Wire;
     match response.result {
         Some(Wire::Changed(changed)) => ChangeResult::Changed(MembershipChanged {
@@ -122,7 +122,7 @@ pub(crate) fn answer_from_wire(response: proto::MembershipResponse) -> ChangeRes
             ChangeResult::NotLeader((other.leader != 0).then_some(other.leader))
         }
         Some(Wire::Refused(bytes)) => match codec::decode(&bytes) {
-            Ok(refusal) => ChangeResult::Refused(refusal),
+            Ok(rejection) => ChangeResult::Refused(rejection),
             Err(error) => {
                 ChangeResult::Unknown(format!("could not read the leader's response: {error}"))
             }
@@ -142,7 +142,7 @@ mod tests {
         for (forced, expected) in
             [(None, None), (Some(String::new()), Some(0)), (Some("lost".to_owned()), Some(7))]
         {
-            let order = Operation::Asked(MembershipOrder::Remove { node: NodeId(3), forced });
+            let order = Operation::Operator(MembershipOrder::Remove { node: NodeId(3), forced });
             let actor = Actor {
                 principal: "a".into(),
                 source: "b".into(),

@@ -52,10 +52,7 @@ pub(crate) fn membership_view(core: &Core) -> MembershipView {
 /// Prevents an orchestrated node from reporting ready until it is a voter.
 ///
 /// An orchestrator stops the next node once this node is ready, and a learner can't replace that node's vote.
-pub(crate) fn check_counts_for_quorum(
-    core: &Core,
-    config: &MembershipConfig,
-) -> Result<(), ReadinessError> {
+pub(crate) fn check_is_voter(core: &Core, config: &MembershipConfig) -> Result<(), ReadinessError> {
     if config.orchestrator.is_none() {
         return Ok(());
     }

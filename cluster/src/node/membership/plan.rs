@@ -13,18 +13,18 @@ use tokio::time::Instant;
 use super::change::{Changes, Members, MembershipContext, Plan, record_of};
 use super::quorum::check_quorum;
 use super::request::{Announcement, ChangeResult, Operation, Request};
-use super::validation::{check_cluster, refused};
+use super::validation::{check_cluster, rejected};
 use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipOrder, code};
 use crate::node::transfer::{TransferError, transfer_leadership};
 use crate::raft::Member;
 
 /// Timeout for a leadership transfer, whether requested by an operator or done before removing the leader.
-const HAND_ON_TIMEOUT: Duration = Duration::from_secs(3);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum length of the reason for a forced removal, in bytes.
 const REASON_BYTES_MAX: usize = 256;
 
 impl Members<'_> {
-    pub(super) async fn change_alone(
+    pub(super) async fn change_exclusively(
         &self,
         request: Request,
         deadline: Instant,
@@ -32,9 +32,9 @@ impl Members<'_> {
         let one = tokio::time::timeout_at(deadline, self.state.changing.lock()).await;
         let _one =
             one.map_err(|_| ChangeResult::Nothing("another change is in progress".to_owned()))?;
-        let standing = self.standing().await?;
+        let context = self.context().await?;
         if let Some(expected) = request.expected
-            && expected != standing.index()
+            && expected != context.index()
         {
             return Err(ChangeResult::Refused(Refusal::new(
                 RefusalKind::PreconditionFailed,
@@ -42,58 +42,60 @@ impl Members<'_> {
                 format!(
                     "the membership is {}, not {expected}; check its current state: peat-gateway cluster \
                      status",
-                    standing.index()
+                    context.index()
                 ),
             )));
         }
-        if standing.is_joint() {
+        if context.is_joint() {
             return Err(ChangeResult::Nothing("an earlier change is still in progress".to_owned()));
         }
-        self.carry_out(request.order, &standing, &request.actor, deadline).await
+        self.execute(request.order, &context, &request.actor, deadline).await
     }
 
     /// Validates a request against the membership, and executes it.
-    async fn carry_out(
+    async fn execute(
         &self,
         order: Operation,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         actor: &Actor,
         deadline: Instant,
     ) -> Result<MembershipChanged, ChangeResult> {
         let plan = match order {
-            Operation::Asked(MembershipOrder::Add { peer_address, learner_only }) => {
-                self.plan_add(standing, &peer_address, learner_only).await?
+            Operation::Operator(MembershipOrder::Add { peer_address, learner_only }) => {
+                self.plan_add(context, &peer_address, learner_only).await?
             }
-            Operation::Asked(MembershipOrder::Promote { node, replaces }) => {
+            Operation::Operator(MembershipOrder::Promote { node, replaces }) => {
                 let replaces = replaces.map(|old| old.0);
-                self.plan_promote(standing, node.0, replaces).await?
+                self.plan_promote(context, node.0, replaces).await?
             }
-            Operation::Asked(MembershipOrder::Remove { node, forced }) => {
-                self.plan_remove(standing, node.0, forced).await?
+            Operation::Operator(MembershipOrder::Remove { node, forced }) => {
+                self.plan_remove(context, node.0, forced).await?
             }
-            Operation::Asked(MembershipOrder::Transfer { to }) => {
-                return self.transfer(standing, actor, to, deadline).await;
+            Operation::Operator(MembershipOrder::Transfer { to }) => {
+                return self.transfer(context, actor, to, deadline).await;
             }
-            Operation::Join(joins) => match self.plan_join(standing, joins).await? {
+            Operation::Join(joining) => match self.plan_join(context, joining).await? {
                 Ok(plan) => plan,
-                Err(node) => return Ok(unchanged(standing, node)),
+                Err(node) => return Ok(unchanged(context, node)),
             },
-            Operation::Announce(announced) => match self.hear(standing, announced).await? {
-                Some(plan) => plan,
-                None => return Ok(unchanged(standing, self.core.node_id().0)),
-            },
+            Operation::Announce(announced) => {
+                match self.handle_announcement(context, announced).await? {
+                    Some(plan) => plan,
+                    None => return Ok(unchanged(context, self.core.node_id().0)),
+                }
+            }
         };
-        self.make(standing, actor, plan, deadline).await
+        self.apply_plan(context, actor, plan, deadline).await
     }
 
     async fn plan_add(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         address: &str,
         learner_only: bool,
     ) -> Result<Plan, ChangeResult> {
-        let found = self.introductions.identify(address).await.map_err(|why| {
-            refused(
+        let found = self.handshakes.identify(address).await.map_err(|why| {
+            rejected(
                 RefusalKind::Conflict,
                 code::UNREACHABLE_NODE,
                 format!(
@@ -102,20 +104,19 @@ impl Members<'_> {
                 ),
             )
         })?;
-        self.check_newcomer(standing, found.node_id)?;
+        self.check_new_member(context, found.node_id)?;
         self.check_version(&found)?;
         let own = self
             .core
             .cluster_id()
             .ok_or_else(|| ChangeResult::Nothing("no cluster yet".to_owned()))?;
-        let belongs_to =
-            match found.cluster_id {
-                Some(cluster) => cluster,
-                None => self.introductions.adopt(address, found.node_id, own).await.map_err(
-                    |status| ChangeResult::Nothing(format!("{address}: {}", status.message())),
-                )?,
-            };
-        check_cluster(&found, belongs_to, own)?;
+        let bound_to = match found.cluster_id {
+            Some(cluster) => cluster,
+            None => self.handshakes.adopt(address, found.node_id, own).await.map_err(|status| {
+                ChangeResult::Nothing(format!("{address}: {}", status.message()))
+            })?,
+        };
+        check_cluster(&found, bound_to, own)?;
         let mut member = found.member;
         // A node that advertises another address announces that as soon as it is a member.
         member.peer_address = address.to_owned();
@@ -126,42 +127,42 @@ impl Members<'_> {
     /// Plans a node's join request. The inner `Err` contains the node's ID if it is already a member.
     async fn plan_join(
         &self,
-        standing: &MembershipContext,
-        joins: Announcement,
+        context: &MembershipContext,
+        joining: Announcement,
     ) -> Result<Result<Plan, u64>, ChangeResult> {
-        if standing.member(joins.node_id).is_some() {
-            return Ok(Err(joins.node_id));
+        if context.member(joining.node_id).is_some() {
+            return Ok(Err(joining.node_id));
         }
-        self.check_newcomer(standing, joins.node_id)?;
-        self.check_reachable(&joins).await?;
-        Ok(Ok(adding(joins.node_id, joins.member)))
+        self.check_new_member(context, joining.node_id)?;
+        self.check_reachable(&joining).await?;
+        Ok(Ok(adding(joining.node_id, joining.member)))
     }
 
     async fn plan_promote(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         node: u64,
         replaces: Option<u64>,
     ) -> Result<Plan, ChangeResult> {
-        member_or_refuse(standing, node)?;
-        if !standing.is_learner(node) {
+        require_member(context, node)?;
+        if !context.is_learner(node) {
             let detail = format!("node {} is already a voter", NodeId(node));
-            return Err(refused(RefusalKind::Conflict, code::NOT_A_LEARNER, detail));
+            return Err(rejected(RefusalKind::Conflict, code::NOT_A_LEARNER, detail));
         }
         self.check_caught_up(node)?;
         let mut changes = vec![Changes::AddVoterIds(BTreeSet::from([node]))];
         let mut record = None;
         if let Some(old) = replaces {
-            let member = member_or_refuse(standing, old)?;
-            let mut voters = standing.voters();
+            let member = require_member(context, old)?;
+            let mut voters = context.voters();
             if voters.remove(&old) {
                 voters.insert(node);
-                check_quorum(self.core, standing, &voters).await.map_err(|error| {
-                    refused(RefusalKind::Conflict, code::WOULD_LOSE_QUORUM, error)
+                check_quorum(self.core, context, &voters).await.map_err(|error| {
+                    rejected(RefusalKind::Conflict, code::WOULD_LOSE_QUORUM, error)
                 })?;
             }
-            self.hand_on_before_removal(standing, old).await?;
-            changes.push(removing(standing, old));
+            self.transfer_before_removal(context, old).await?;
+            changes.push(removing(context, old));
             record = Some(record_of(old, member));
         }
         Ok(Plan {
@@ -178,7 +179,7 @@ impl Members<'_> {
             return Ok(());
         }
         let lacks = lag.map_or_else(|| "all entries".to_owned(), |lag| format!("{lag} entries"));
-        Err(refused(
+        Err(rejected(
             RefusalKind::Conflict,
             code::NOT_CAUGHT_UP,
             format!(
@@ -199,7 +200,7 @@ impl Members<'_> {
 
     async fn plan_remove(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         node: u64,
         forced: Option<String>,
     ) -> Result<Plan, ChangeResult> {
@@ -207,48 +208,48 @@ impl Members<'_> {
         if forced.as_ref().is_some_and(|r| r.is_empty() || r.len() > REASON_BYTES_MAX) {
             let detail =
                 format!("a forced removal needs a reason of 1 to {REASON_BYTES_MAX} bytes");
-            return Err(refused(RefusalKind::Invalid, code::INVALID_REASON, detail));
+            return Err(rejected(RefusalKind::Invalid, code::INVALID_REASON, detail));
         }
-        if standing.member(node).is_none() {
+        if context.member(node).is_none() {
             self.check_not_removed(node)?;
         }
-        let member = member_or_refuse(standing, node)?;
-        let mut voters = standing.voters();
+        let member = require_member(context, node)?;
+        let mut voters = context.voters();
         if voters.remove(&node) {
             if voters.is_empty() {
                 let detail = "the last voter can't be removed: that would destroy the cluster";
-                return Err(refused(RefusalKind::Conflict, code::LAST_VOTER, detail));
+                return Err(rejected(RefusalKind::Conflict, code::LAST_VOTER, detail));
             }
             if forced.is_none() {
-                check_quorum(self.core, standing, &voters).await.map_err(|error| {
+                check_quorum(self.core, context, &voters).await.map_err(|error| {
                     let detail = format!(
                         "{error}; restore voters first, or force the removal: peat-gateway cluster remove \
                          {} --force --reason WHY",
                         NodeId(node)
                     );
-                    refused(RefusalKind::Conflict, code::WOULD_LOSE_QUORUM, detail)
+                    rejected(RefusalKind::Conflict, code::WOULD_LOSE_QUORUM, detail)
                 })?;
             }
-            self.hand_on_before_removal(standing, node).await?;
+            self.transfer_before_removal(context, node).await?;
         }
         Ok(Plan {
             record: MembershipChange::Remove { member: record_of(node, member), forced },
-            changes: removing(standing, node),
+            changes: removing(context, node),
             node,
         })
     }
 
     /// Transfers leadership if the node to remove is this leader. The new leader then makes the
     /// change.
-    async fn hand_on_before_removal(
+    async fn transfer_before_removal(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         node: u64,
     ) -> Result<(), ChangeResult> {
-        if node != self.core.node_id().0 || standing.voters().len() == 1 {
+        if node != self.core.node_id().0 || context.voters().len() == 1 {
             return Ok(());
         }
-        match transfer_leadership(self.core, None, HAND_ON_TIMEOUT).await {
+        match transfer_leadership(self.core, None, TRANSFER_TIMEOUT).await {
             Ok(leader) => Err(ChangeResult::NotLeader(Some(leader.0))),
             // No voter could take over. Raft can remove a leader without a transfer.
             Err(error) => {
@@ -260,43 +261,43 @@ impl Members<'_> {
 
     async fn transfer(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         actor: &Actor,
         to: Option<NodeId>,
         deadline: Instant,
     ) -> Result<MembershipChanged, ChangeResult> {
         if let Some(to) = to {
-            member_or_refuse(standing, to.0)?;
+            require_member(context, to.0)?;
             if to == self.core.node_id() {
-                return Ok(unchanged(standing, to.0));
+                return Ok(unchanged(context, to.0));
             }
-            if !standing.voters().contains(&to.0) {
+            if !context.voters().contains(&to.0) {
                 let detail =
                     format!("node {to} is not a voter, so it can't lead; promote it first");
-                return Err(refused(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
+                return Err(rejected(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
             }
         }
-        if standing.voters().len() == 1 {
+        if context.voters().len() == 1 {
             let detail = "there is no other voter to transfer leadership to";
-            return Err(refused(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
+            return Err(rejected(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
         }
-        let index = self.record(standing, actor, MembershipChange::Transfer { to }).await?;
-        let timeout = deadline.saturating_duration_since(Instant::now()).min(HAND_ON_TIMEOUT);
+        let index = self.record(context, actor, MembershipChange::Transfer { to }).await?;
+        let timeout = deadline.saturating_duration_since(Instant::now()).min(TRANSFER_TIMEOUT);
         match transfer_leadership(self.core, to, timeout).await {
             Ok(leader) => {
-                Ok(MembershipChanged { membership: standing.index(), node: leader, index })
+                Ok(MembershipChanged { membership: context.index(), node: leader, index })
             }
             Err(TransferError::NotLeader) => Err(ChangeResult::NotLeader(None)),
             Err(error @ (TransferError::NotAVoter(_) | TransferError::NoOther)) => {
-                Err(refused(RefusalKind::Conflict, code::NOT_A_VOTER, error.to_string()))
+                Err(rejected(RefusalKind::Conflict, code::NOT_A_VOTER, error.to_string()))
             }
             Err(error) => Err(ChangeResult::Unknown(error.to_string())),
         }
     }
 }
 
-fn unchanged(standing: &MembershipContext, node: u64) -> MembershipChanged {
-    let membership = standing.index();
+fn unchanged(context: &MembershipContext, node: u64) -> MembershipChanged {
+    let membership = context.index();
     MembershipChanged { membership, node: NodeId(node), index: membership }
 }
 
@@ -309,18 +310,18 @@ fn adding(node: u64, member: Member) -> Plan {
 }
 
 /// Returns the changes that remove a voter or a learner.
-pub(super) fn removing(standing: &MembershipContext, node: u64) -> Changes {
+pub(super) fn removing(context: &MembershipContext, node: u64) -> Changes {
     let nodes = BTreeSet::from([node]);
-    if standing.is_learner(node) {
+    if context.is_learner(node) {
         Changes::RemoveNodes(nodes)
     } else {
         Changes::RemoveVoters(nodes)
     }
 }
 
-fn member_or_refuse(standing: &MembershipContext, node: u64) -> Result<&Member, ChangeResult> {
-    standing.member(node).ok_or_else(|| {
+fn require_member(context: &MembershipContext, node: u64) -> Result<&Member, ChangeResult> {
+    context.member(node).ok_or_else(|| {
         let detail = format!("there is no member {}", NodeId(node));
-        refused(RefusalKind::NotFound, state_code::NOT_FOUND, detail)
+        rejected(RefusalKind::NotFound, state_code::NOT_FOUND, detail)
     })
 }

@@ -10,7 +10,7 @@ use crate::node::core::Core;
 use crate::node::status;
 
 /// A voter that doesn't respond within this time is considered down.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Checks that a majority of a planned set of voters is reachable.
 ///
@@ -18,25 +18,25 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The reachable voters are not a majority.
 pub(super) async fn check_quorum(
     core: &Core,
-    standing: &MembershipContext,
+    context: &MembershipContext,
     voters: &BTreeSet<u64>,
 ) -> Result<(), String> {
-    let asked = voters.iter().map(|node| async move {
+    let queries = voters.iter().map(|node| async move {
         if *node == core.node_id().0 {
             return true;
         }
-        let Some(member) = standing.member(*node) else { return false };
+        let Some(member) = context.member(*node) else { return false };
         let peer = core.peers.peer(*node, &member.peer_address);
-        let answer = tokio::time::timeout(ANSWER_TIMEOUT, status::ask(&peer)).await;
-        matches!(answer, Ok(Ok(_)))
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, status::query(&peer)).await;
+        matches!(response, Ok(Ok(_)))
     });
-    let answering = join_all(asked).await.into_iter().filter(|answers| *answers).count();
+    let reachable = join_all(queries).await.into_iter().filter(|responded| *responded).count();
     let needed = voters.len() / 2 + 1;
-    if answering >= needed && !voters.is_empty() {
+    if reachable >= needed && !voters.is_empty() {
         return Ok(());
     }
     Err(format!(
-        "of the {} remaining voters, only {answering} responded and a quorum requires {needed}: the \
+        "of the {} remaining voters, only {reachable} responded and a quorum requires {needed}: the \
          cluster would become unavailable",
         voters.len()
     ))

@@ -25,7 +25,7 @@ use crate::status::Leadership;
 /// How often the leader checks for unfinished changes and for learners to promote.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// Delay after a failed attempt.
-const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Timeout for one change, after which it is reevaluated.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A learner that hasn't acknowledged a heartbeat for this many election timeouts is not caught up.
@@ -38,68 +38,72 @@ type CaughtUp = BTreeMap<u64, Instant>;
 pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
     let mut caught_up = CaughtUp::new();
     loop {
-        let pause = match members.look_after(&mut caught_up).await {
+        let delay = match members.reconcile(&mut caught_up).await {
             Ok(()) => INTERVAL,
-            Err(answer) => {
-                tracing::info!(?answer, "could not complete a membership change; retrying");
-                FAILURE_PAUSE
+            Err(result) => {
+                tracing::info!(answer = ?result, "could not complete a membership change; retrying");
+                RETRY_DELAY
             }
         };
         tokio::select! {
             () = shutdown.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(delay) => {}
         }
     }
 }
 
 impl Members<'_> {
-    async fn look_after(&self, caught_up: &mut CaughtUp) -> Result<(), ChangeResult> {
+    async fn reconcile(&self, caught_up: &mut CaughtUp) -> Result<(), ChangeResult> {
         if !matches!(*self.core.leadership.borrow(), Leadership::Leader { .. }) {
             caught_up.clear();
             return Ok(());
         }
-        self.note_caught_up(caught_up);
+        self.track_caught_up(caught_up);
         // A request is in flight. The next round sees its result.
         let Ok(_one) = self.state.changing.try_lock() else { return Ok(()) };
-        let Ok(standing) = self.standing().await else { return Ok(()) };
-        let plan = match self.unfinished(&standing).await {
+        let Ok(context) = self.context().await else { return Ok(()) };
+        let plan = match self.plan_unfinished(&context).await {
             Some(plan) => plan,
-            None => match self.ripe(&standing, caught_up) {
+            None => match self.plan_auto_promotion(&context, caught_up) {
                 Some(plan) => plan,
                 None => return Ok(()),
             },
         };
         let deadline = Instant::now() + CHANGE_TIMEOUT;
-        self.make(&standing, &self.core.own_actor(), plan, deadline).await.map(drop)
+        self.apply_plan(&context, &self.core.own_actor(), plan, deadline).await.map(drop)
     }
 
     /// Plans the rest of an unfinished change. A removal waits until a majority of the remaining
     /// voters is reachable, because the cluster would otherwise become unavailable.
-    async fn unfinished(&self, standing: &MembershipContext) -> Option<Plan> {
-        if standing.is_joint() {
+    async fn plan_unfinished(&self, context: &MembershipContext) -> Option<Plan> {
+        if context.is_joint() {
             let changes = Changes::AddVoterIds(BTreeSet::new());
             return Some(Plan { record: MembershipChange::Finish, changes, node: 0 });
         }
         let removed = query::removed_nodes(&self.core.store.view()).ok()?;
-        let left = removed.into_iter().find(|node| standing.member(node.node.0).is_some())?;
+        let left = removed.into_iter().find(|node| context.member(node.node.0).is_some())?;
         let node = left.node.0;
-        let mut voters = standing.voters();
-        if voters.remove(&node) && check_quorum(self.core, standing, &voters).await.is_err() {
+        let mut voters = context.voters();
+        if voters.remove(&node) && check_quorum(self.core, context, &voters).await.is_err() {
             return None;
         }
-        let changes = removing(standing, node);
+        let changes = removing(context, node);
         Some(Plan { record: MembershipChange::Finish, changes, node })
     }
 
     /// Plans the promotion of a learner that has been caught up for `promote_after`.
-    fn ripe(&self, standing: &MembershipContext, caught_up: &CaughtUp) -> Option<Plan> {
+    fn plan_auto_promotion(
+        &self,
+        context: &MembershipContext,
+        caught_up: &CaughtUp,
+    ) -> Option<Plan> {
         if !self.state.config.auto_promote {
             return None;
         }
-        let ripe =
+        let is_due =
             caught_up.iter().find(|(_, since)| since.elapsed() >= self.state.config.promote_after);
-        let node = *ripe?.0;
-        standing.is_learner(node).then(|| Plan {
+        let node = *is_due?.0;
+        context.is_learner(node).then(|| Plan {
             record: MembershipChange::Promote { node: NodeId(node), replaces: None },
             changes: Changes::AddVoterIds(BTreeSet::from([node])),
             node,
@@ -107,7 +111,7 @@ impl Members<'_> {
     }
 
     /// Tracks how long each promotable learner has been caught up.
-    fn note_caught_up(&self, caught_up: &mut CaughtUp) {
+    fn track_caught_up(&self, caught_up: &mut CaughtUp) {
         let metrics = self.core.raft.metrics().borrow_watched().clone();
         let (Some(replication), Some(heartbeat)) = (metrics.replication, metrics.heartbeat) else {
             caught_up.clear();
@@ -120,17 +124,17 @@ impl Members<'_> {
         let mut now = CaughtUp::new();
         for (node, member) in membership.nodes() {
             let matched = replication.get(node).copied().flatten();
-            let answered = heartbeat.get(node).copied().flatten();
-            let lacks_little =
+            let acked_at = heartbeat.get(node).copied().flatten();
+            let is_caught_up =
                 matched.is_some_and(|id| last.saturating_sub(id.index) < CAUGHT_UP_ENTRIES_MAX);
-            let answers = answered.is_some_and(|at| at.into_inner().elapsed() < silent);
+            let is_responsive = acked_at.is_some_and(|at| at.into_inner().elapsed() < silent);
             // A learner at a lost member's address isn't promoted until an operator requests the
             // replacement.
-            let stands_in = membership
+            let is_replacement = membership
                 .nodes()
                 .any(|(other, at)| other != node && at.peer_address == member.peer_address);
-            let may = !voters.contains(node) && !member.learner_only && !stands_in;
-            if may && lacks_little && answers {
+            let is_promotable = !voters.contains(node) && !member.learner_only && !is_replacement;
+            if is_promotable && is_caught_up && is_responsive {
                 let since = caught_up.get(node).copied().unwrap_or_else(Instant::now);
                 now.insert(*node, since);
             }

@@ -10,7 +10,7 @@ use crate::raft::Member;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     /// An operator's request.
-    Asked(MembershipOrder),
+    Operator(MembershipOrder),
     /// A new node's request to join.
     Join(Announcement),
     /// A member reports its boot ID and addresses.

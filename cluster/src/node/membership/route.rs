@@ -9,15 +9,15 @@ use peat_gateway_state::ids::NodeId;
 use tokio::time::Instant;
 
 use super::change::Members;
-use super::message::{self, answer_from_wire};
+use super::message::{self, result_from_wire};
 use super::request::{Announcement, ChangeResult, Operation, Request};
 use crate::membership::{MembershipChanged, MembershipError};
 use crate::node::find_leader::{FindLeader, LeaderFinder};
 
 /// Maximum timeout for a forwarded request. Longer timeouts are clamped to this.
-const ORDER_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// Delay before retrying a request that had no effect.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long the leader may take to admit a new node.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -40,15 +40,17 @@ impl MembershipRouter {
         loop {
             let nothing = match self.try_change(&request, deadline).await {
                 ChangeResult::Changed(changed) => return Ok(changed),
-                ChangeResult::Refused(refusal) => return Err(MembershipError::Refused(refusal)),
+                ChangeResult::Refused(rejection) => {
+                    return Err(MembershipError::Refused(rejection));
+                }
                 ChangeResult::Unknown(reason) => return Err(MembershipError::Unknown(reason)),
                 ChangeResult::NotLeader(_) => "the target node is no longer the leader".to_owned(),
                 ChangeResult::Nothing(reason) => reason,
             };
-            if Instant::now() + RETRY_PAUSE >= deadline {
+            if Instant::now() + RETRY_DELAY >= deadline {
                 return Err(MembershipError::Unavailable(nothing));
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -56,18 +58,18 @@ impl MembershipRouter {
         let core = self.0.members().core;
         let finder = LeaderFinder { raft: core.raft.clone(), peers: core.peers.clone() };
         let peer = match finder.find() {
-            Ok(None) => return self.change_here(request.clone(), deadline).await,
+            Ok(None) => return self.change_locally(request.clone(), deadline).await,
             Ok(Some(peer)) => peer,
             Err(reason) => return ChangeResult::Nothing(reason),
         };
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let ask = async {
+        let send = async {
             let mut client = peer.cluster()?;
             let call = peer.request(message::to_wire(request, timeout))?;
             client.change_membership(call).await
         };
-        match tokio::time::timeout_at(deadline, ask).await {
-            Ok(Ok(answer)) => answer_from_wire(answer.into_inner()),
+        match tokio::time::timeout_at(deadline, send).await {
+            Ok(Ok(response)) => result_from_wire(response.into_inner()),
             // Admission rejects a call before the request is read. After any other failure, the request
             // may have been executed.
             Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {
@@ -83,55 +85,55 @@ impl MembershipRouter {
     }
 
     /// Executes a request that another node forwarded. The request is never forwarded again.
-    pub(crate) async fn change_members_here(
+    pub(crate) async fn change_members_locally(
         &self,
         message: proto::MembershipRequest,
         from: u64,
     ) -> Result<proto::MembershipResponse, String> {
-        let timeout = Duration::from_millis(message.timeout_ms).min(ORDER_TIMEOUT_MAX);
+        let timeout = Duration::from_millis(message.timeout_ms).min(REQUEST_TIMEOUT_MAX);
         let request = message::from_wire(message)?;
         if let Operation::Announce(announced) = &request.order {
             if announced.node_id != from {
                 return Err("a node may only announce itself".to_owned());
             }
-            if let Err(refused) = self.0.members().check_is_not_leaders_copy(announced).await {
-                return Ok(message::answer_to_wire(refused));
+            if let Err(rejected) = self.0.members().check_is_not_leaders_copy(announced).await {
+                return Ok(message::result_to_wire(rejected));
             }
         }
-        let answer = self.change_here(request, Instant::now() + timeout).await;
-        Ok(message::answer_to_wire(answer))
+        let response = self.change_locally(request, Instant::now() + timeout).await;
+        Ok(message::result_to_wire(response))
     }
 
     /// Forwards a new node's join request to the leader.
-    pub(crate) async fn join_here(
+    pub(crate) async fn handle_join(
         &self,
-        joins: Announcement,
+        joining: Announcement,
         source: String,
     ) -> proto::MembershipResponse {
         let actor = Actor {
-            principal: format!("node:{}", NodeId(joins.node_id)),
+            principal: format!("node:{}", NodeId(joining.node_id)),
             source,
             request_id: String::new(),
             method: None,
         };
-        let request = Request { order: Operation::Join(joins), actor, expected: None };
-        let answer = match self.change_members(request, JOIN_TIMEOUT).await {
+        let request = Request { order: Operation::Join(joining), actor, expected: None };
+        let response = match self.change_members(request, JOIN_TIMEOUT).await {
             Ok(changed) => ChangeResult::Changed(changed),
-            Err(MembershipError::Refused(refusal)) => ChangeResult::Refused(refusal),
+            Err(MembershipError::Refused(rejection)) => ChangeResult::Refused(rejection),
             Err(MembershipError::Unavailable(reason)) => ChangeResult::Nothing(reason),
             Err(MembershipError::Unknown(reason)) => ChangeResult::Unknown(reason),
         };
-        message::answer_to_wire(answer)
+        message::result_to_wire(response)
     }
 
     /// Executes a request if this node is the leader. Continues even if the caller goes away.
-    pub(super) async fn change_here(&self, request: Request, deadline: Instant) -> ChangeResult {
+    pub(super) async fn change_locally(&self, request: Request, deadline: Instant) -> ChangeResult {
         let node = self.0.clone();
         let changing =
-            tokio::spawn(async move { node.members().change_alone(request, deadline).await });
+            tokio::spawn(async move { node.members().change_exclusively(request, deadline).await });
         match changing.await {
             Ok(Ok(changed)) => ChangeResult::Changed(changed),
-            Ok(Err(answer)) => answer,
+            Ok(Err(response)) => response,
             Err(error) => ChangeResult::Unknown(format!("the change was aborted: {error}")),
         }
     }

@@ -17,17 +17,17 @@ use crate::membership::MembershipConfig;
 use crate::node::Node;
 
 /// Timeout for a condition, allowing for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a joint membership may persist once there is a leader.
 const JOINT_MAX: Duration = Duration::from_secs(10);
 
-struct Three {
+struct ThreeNodes {
     nodes: Vec<Option<Node>>,
     configs: Vec<ClusterConfig>,
     _directories: Vec<TempDir>,
 }
 
-impl Three {
+impl ThreeNodes {
     async fn start() -> Self {
         let addresses = crate::support::free_addresses(3);
         let directories: Vec<_> = (0..3).map(|_| TempDir::new().unwrap()).collect();
@@ -70,37 +70,37 @@ impl Three {
                 matches!(*node.parts.core.leadership.borrow(), Leadership::Leader { .. })
             })
         };
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + WAIT_TIMEOUT;
         loop {
-            if let Some(place) = self.nodes.iter().position(leads) {
-                return place;
+            if let Some(index) = self.nodes.iter().position(leads) {
+                return index;
             }
             assert!(Instant::now() < end, "no leader was elected");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 
-    fn node(&self, place: usize) -> &Node {
-        self.nodes[place].as_ref().unwrap()
+    fn node(&self, index: usize) -> &Node {
+        self.nodes[index].as_ref().unwrap()
     }
 
     /// Returns the leader's membership context, once its membership is committed.
-    async fn standing(&self, leader: usize) -> MembershipContext {
-        let end = Instant::now() + PATIENCE;
+    async fn context(&self, leader: usize) -> MembershipContext {
+        let end = Instant::now() + WAIT_TIMEOUT;
         loop {
-            match self.node(leader).parts.members().standing().await {
-                Ok(standing) => return standing,
-                Err(answer) => assert!(Instant::now() < end, "{answer:?}"),
+            match self.node(leader).parts.members().context().await {
+                Ok(context) => return context,
+                Err(result) => assert!(Instant::now() < end, "{result:?}"),
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 
-    async fn restart(&mut self, place: usize) {
-        let end = Instant::now() + PATIENCE;
+    async fn restart(&mut self, index: usize) {
+        let end = Instant::now() + WAIT_TIMEOUT;
         loop {
-            match Node::start(self.configs[place].clone()).await {
-                Ok(node) => break self.nodes[place] = Some(node),
+            match Node::start(self.configs[index].clone()).await {
+                Ok(node) => break self.nodes[index] = Some(node),
                 Err(error) => assert!(Instant::now() < end, "{error}"),
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -125,21 +125,21 @@ impl Three {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn next_leader_completes_joint_membership_left_by_a_dead_leader() {
-    let mut three = Three::start().await;
+    let mut three = ThreeNodes::start().await;
     let leader = three.leader().await;
-    let standing = three.standing(leader).await;
+    let context = three.context(leader).await;
     let parts = three.node(leader).parts.clone();
     let own = parts.core.node_id().0;
     // Holding this lock keeps the leader from finishing the change before it is killed.
     let held = parts.membership.changing.lock().await;
-    let (old, mut new) = (standing.voters(), standing.voters());
+    let (old, mut new) = (context.voters(), context.voters());
     new.remove(&own);
     let nodes: BTreeMap<_, _> =
-        standing.membership.nodes().map(|(node, member)| (*node, member.clone())).collect();
+        context.membership.nodes().map(|(node, member)| (*node, member.clone())).collect();
     let joint = Membership::new(vec![old, new.clone()], nodes).unwrap();
     let blank = openraft::EntryPayload::Blank;
     parts.core.raft.append_membership(joint, blank, []).await.unwrap();
-    assert!(three.standing(leader).await.is_joint());
+    assert!(three.context(leader).await.is_joint());
     drop(three.nodes[leader].take());
     drop(held);
     drop(parts);
@@ -154,15 +154,15 @@ async fn next_leader_completes_joint_membership_left_by_a_dead_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn next_leader_completes_recorded_removal_once_a_quorum_would_remain() {
-    let mut three = Three::start().await;
+    let mut three = ThreeNodes::start().await;
     let leader = three.leader().await;
-    let standing = three.standing(leader).await;
+    let context = three.context(leader).await;
     let parts = three.node(leader).parts.clone();
     let held = parts.membership.changing.lock().await;
-    let goes = three.node((leader + 1) % 3).parts.core.node_id().0;
-    let member = record_of(goes, standing.member(goes).unwrap());
+    let removed_id = three.node((leader + 1) % 3).parts.core.node_id().0;
+    let member = record_of(removed_id, context.member(removed_id).unwrap());
     let change = MembershipChange::Remove { member, forced: None };
-    parts.members().record(&standing, &parts.core.own_actor(), change).await.unwrap();
+    parts.members().record(&context, &parts.core.own_actor(), change).await.unwrap();
     drop(three.nodes[leader].take());
     drop(held);
     let own = parts.core.node_id().0;
@@ -173,10 +173,10 @@ async fn next_leader_completes_recorded_removal_once_a_quorum_would_remain() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     let membership = three.node(next).parts.core.membership();
     assert_eq!(membership.membership().get_joint_config().len(), 1);
-    assert!(membership.membership().get_node(&goes).is_some());
+    assert!(membership.membership().get_node(&removed_id).is_some());
     three.restart(leader).await;
-    let mut left = standing.voters();
-    left.remove(&goes);
+    let mut left = context.voters();
+    left.remove(&removed_id);
     assert!(left.contains(&own));
-    three.wait_uniform(&left, PATIENCE).await;
+    three.wait_uniform(&left, WAIT_TIMEOUT).await;
 }

@@ -9,30 +9,30 @@ use super::request::{Announcement, ChangeResult};
 use crate::membership::code;
 use crate::node::handshake::IdentifiedNode;
 
-pub(super) fn refused(kind: RefusalKind, code: &str, detail: impl Into<String>) -> ChangeResult {
+pub(super) fn rejected(kind: RefusalKind, code: &str, detail: impl Into<String>) -> ChangeResult {
     ChangeResult::Refused(Refusal::new(kind, code, detail))
 }
 
 impl Members<'_> {
     /// Rejects a current or former member.
-    pub(super) fn check_newcomer(
+    pub(super) fn check_new_member(
         &self,
-        standing: &MembershipContext,
+        context: &MembershipContext,
         node: u64,
     ) -> Result<(), ChangeResult> {
         self.check_not_removed(node)?;
-        if standing.member(node).is_some() {
+        if context.member(node).is_some() {
             let detail = format!("node {} is already a member", NodeId(node));
-            return Err(refused(RefusalKind::Conflict, code::ALREADY_MEMBER, detail));
+            return Err(rejected(RefusalKind::Conflict, code::ALREADY_MEMBER, detail));
         }
         Ok(())
     }
 
     /// Rejects a node whose build is too old or too new for the cluster.
     pub(super) fn check_version(&self, found: &IdentifiedNode) -> Result<(), ChangeResult> {
-        self.versions.admits_version(found.versions).map_err(|why| {
+        self.versions.check_member_version(found.versions).map_err(|why| {
             let detail = format!("could not add the node at {}: {why}", found.address);
-            refused(RefusalKind::Conflict, code::UNSUPPORTED_VERSION, detail)
+            rejected(RefusalKind::Conflict, code::UNSUPPORTED_VERSION, detail)
         })
     }
 
@@ -40,7 +40,7 @@ impl Members<'_> {
         let removed = query::removed_node(&self.core.store.view(), NodeId(node));
         match removed.map_err(|error| ChangeResult::Nothing(error.to_string()))? {
             None => Ok(()),
-            Some(_) => Err(refused(
+            Some(_) => Err(rejected(
                 RefusalKind::Conflict,
                 state_code::NODE_REMOVED,
                 format!(
@@ -55,7 +55,7 @@ impl Members<'_> {
     /// Rejects a node that isn't reachable at its advertised address.
     pub(super) async fn check_reachable(&self, node: &Announcement) -> Result<(), ChangeResult> {
         let address = &node.member.peer_address;
-        let why = match self.introductions.identify(address).await {
+        let why = match self.handshakes.identify(address).await {
             Ok(found) if found.node_id == node.node_id && found.boot_id == node.boot_id => {
                 return self.check_version(&found);
             }
@@ -65,7 +65,7 @@ impl Members<'_> {
             Ok(found) => format!("{address}: node {} responded instead", NodeId(found.node_id)),
             Err(why) => why,
         };
-        Err(refused(
+        Err(rejected(
             RefusalKind::Conflict,
             code::UNREACHABLE_NODE,
             format!(
@@ -84,7 +84,7 @@ pub(super) fn check_cluster(
     if belongs_to == own {
         return Ok(());
     }
-    Err(refused(
+    Err(rejected(
         RefusalKind::Conflict,
         code::FOREIGN_CLUSTER,
         format!(
@@ -98,7 +98,7 @@ pub(super) fn check_cluster(
 
 /// Returns the rejection for a second process with the same ID.
 pub(super) fn duplicate(node: u64, address: &str) -> ChangeResult {
-    refused(
+    rejected(
         RefusalKind::Conflict,
         code::DUPLICATE_NODE,
         format!(

@@ -20,7 +20,7 @@ use crate::transport::commits::SentCommitIndex;
 use crate::transport::peers::Peers;
 
 /// How long to wait for the voters before falling back to openraft's confirmation, which takes a heartbeat.
-const PATIENCE: Duration = Duration::from_millis(50);
+const VOTE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The parts of a node from which a leader derives its term and read index.
 pub(crate) struct LeaderState {
@@ -30,7 +30,7 @@ pub(crate) struct LeaderState {
     pub(crate) peers: Arc<Peers>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     /// The highest commit index that this node has sent to followers.
-    pub(crate) told: SentCommitIndex,
+    pub(crate) sent_commit: SentCommitIndex,
 }
 
 /// The term and read index of a leader that has applied an entry from its own term and hasn't voted for
@@ -46,7 +46,7 @@ pub(super) struct Position {
 
 impl Position {
     /// Whether this vote is still for this leader and term, so that its owner hasn't voted for a later leader.
-    pub(super) fn stands(&self, vote: &Vote) -> bool {
+    pub(super) fn is_current(&self, vote: &Vote) -> bool {
         vote.leader_id.term == self.term && vote.leader_id.voted_for == self.node_id
     }
 }
@@ -54,16 +54,16 @@ impl Position {
 impl LeaderState {
     /// This node's latest vote, including one that is still being persisted.
     pub(super) fn vote(&self) -> Option<Vote> {
-        self.store.promised_vote()
+        self.store.latest_vote()
     }
 
     /// Returns this leader's position. Returns `None` if the node isn't the leader, hasn't applied an entry
     /// from its term yet, or has voted in a later term.
     pub(super) fn position(&self) -> Option<Position> {
         let Leadership::Leader { term, .. } = *self.leadership.borrow() else { return None };
-        let index = self.store.applied_index().max(self.told.index());
+        let index = self.store.applied_index().max(self.sent_commit.index());
         let position = Position { term, node_id: self.node_id, index };
-        self.vote().is_some_and(|vote| position.stands(&vote)).then_some(position)
+        self.vote().is_some_and(|vote| position.is_current(&vote)).then_some(position)
     }
 
     /// Returns the read index if `vote` is for this leader's term, and `node` and this leader form
@@ -71,12 +71,12 @@ impl LeaderState {
     pub(super) fn index_with(&self, node: u64, vote: &Vote) -> Option<u64> {
         let position = self.position()?;
         let confirmed = BTreeSet::from([self.node_id, node]);
-        (position.stands(vote) && self.is_quorum(&confirmed)).then_some(position.index)
+        (position.is_current(vote) && self.is_quorum(&confirmed)).then_some(position.index)
     }
 
     /// Records that a read on another node is waiting for this index, so that the commit is sent immediately.
-    pub(super) fn needed_elsewhere(&self, index: u64) {
-        self.told.need(index);
+    pub(super) fn request_commit_notification(&self, index: u64) {
+        self.sent_commit.need(index);
     }
 
     /// Whether these nodes are a majority of the voters, or of both voter sets during a membership change.
@@ -107,29 +107,29 @@ impl LeaderState {
 
 /// Confirms this node's leadership with a quorum.
 pub(super) struct Confirm {
-    standing: Arc<LeaderState>,
+    leader_state: Arc<LeaderState>,
     voters: Voters,
 }
 
 impl Confirm {
-    pub(super) fn new(standing: Arc<LeaderState>) -> Self {
-        Self { voters: Voters::new(standing.peers.clone()), standing }
+    pub(super) fn new(leader_state: Arc<LeaderState>) -> Self {
+        Self { voters: Voters::new(leader_state.peers.clone()), leader_state }
     }
 
     /// Queries the other voters until a quorum has confirmed. Returns `None` if this node isn't the leader.
-    async fn by_votes(standing: &LeaderState, voters: &mut Voters) -> Option<u64> {
-        let position = standing.position()?;
-        let mut confirmed = BTreeSet::from([standing.node_id]);
-        if standing.is_quorum(&confirmed) {
+    async fn confirm_by_votes(leader_state: &LeaderState, voters: &mut Voters) -> Option<u64> {
+        let position = leader_state.position()?;
+        let mut confirmed = BTreeSet::from([leader_state.node_id]);
+        if leader_state.is_quorum(&confirmed) {
             return Some(position.index);
         }
-        let number = voters.ask(&standing.others());
+        let number = voters.query(&leader_state.others());
         loop {
             let Confirmed { node, vote } = voters.next(number).await?;
-            if position.stands(&vote) {
+            if position.is_current(&vote) {
                 confirmed.insert(node);
             }
-            if standing.is_quorum(&confirmed) {
+            if leader_state.is_quorum(&confirmed) {
                 return Some(position.index);
             }
         }
@@ -137,13 +137,14 @@ impl Confirm {
 }
 
 impl ReadIndexSource for Confirm {
-    async fn ask(&mut self) -> Result<u64, String> {
-        let Self { standing, voters } = self;
-        let by_votes = tokio::time::timeout(PATIENCE, Self::by_votes(standing, voters));
-        if let Ok(Some(index)) = by_votes.await {
+    async fn request_index(&mut self) -> Result<u64, String> {
+        let Self { leader_state, voters } = self;
+        let confirmation =
+            tokio::time::timeout(VOTE_TIMEOUT, Self::confirm_by_votes(leader_state, voters));
+        if let Ok(Some(index)) = confirmation.await {
             return Ok(index);
         }
-        let linearizer = standing.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
+        let linearizer = leader_state.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
         linearizer.map(|linearizer| linearizer.read_log_id().index()).map_err(|e| e.to_string())
     }
 }

@@ -18,71 +18,71 @@ use crate::wire::stored::vote_to_stored;
 /// Requests the read index from the current leader, which may be this node.
 pub(super) struct ReadIndexClient<L> {
     leader: L,
-    standing: Arc<LeaderState>,
+    leader_state: Arc<LeaderState>,
     /// The rounds that confirm the read index while this node is the leader.
-    here: Rounds,
+    local: Rounds,
     stream: Option<Stream>,
     number: u64,
 }
 
 struct Stream {
     peer: Arc<Peer>,
-    questions: mpsc::Sender<proto::ReadQuestion>,
-    answers: Streaming<proto::ReadAnswer>,
+    requests: mpsc::Sender<proto::ReadQuestion>,
+    responses: Streaming<proto::ReadAnswer>,
 }
 
 impl<L> ReadIndexClient<L> {
-    pub(super) fn new(leader: L, standing: Arc<LeaderState>, here: Rounds) -> Self {
-        Self { leader, standing, here, stream: None, number: 0 }
+    pub(super) fn new(leader: L, leader_state: Arc<LeaderState>, local: Rounds) -> Self {
+        Self { leader, leader_state, local, stream: None, number: 0 }
     }
 
     /// Sends a request on the cached stream, or opens a new one.
     async fn on_stream(&mut self, leader: Arc<Peer>) -> Result<Result<u64, String>, Status> {
-        let kept = self.stream.take().filter(|stream| Arc::ptr_eq(&stream.peer, &leader));
-        let mut stream = match kept {
+        let cached = self.stream.take().filter(|stream| Arc::ptr_eq(&stream.peer, &leader));
+        let mut stream = match cached {
             Some(stream) => stream,
             None => {
-                let (questions, outgoing) = mpsc::channel(1);
+                let (requests, outgoing) = mpsc::channel(1);
                 let call = leader.request(ReceiverStream::new(outgoing))?;
-                let answers = leader.cluster()?.read_indexes(call).await?.into_inner();
-                Stream { peer: leader, questions, answers }
+                let responses = leader.cluster()?.read_indexes(call).await?.into_inner();
+                Stream { peer: leader, requests, responses }
             }
         };
         self.number += 1;
         // The vote must be read after all reads in this round have arrived, or the response could be
         // too old for some of them.
-        let vote = self.standing.vote().as_ref().map(vote_to_stored);
-        let question = proto::ReadQuestion { number: self.number, vote };
+        let vote = self.leader_state.vote().as_ref().map(vote_to_stored);
+        let request = proto::ReadQuestion { number: self.number, vote };
         let closed = || Status::unavailable("the leader closed the stream");
-        stream.questions.send(question).await.map_err(|_| closed())?;
-        let answer = loop {
-            let answer = stream.answers.next().await.ok_or_else(closed)??;
-            if answer.number == self.number {
-                break answer;
+        stream.requests.send(request).await.map_err(|_| closed())?;
+        let response = loop {
+            let response = stream.responses.next().await.ok_or_else(closed)??;
+            if response.number == self.number {
+                break response;
             }
         };
         self.stream = Some(stream);
-        Ok(answer.answer.map_or_else(|| Err("the leader's response is empty".to_owned()), index))
+        Ok(response.answer.map_or_else(|| Err("the leader's response is empty".to_owned()), index))
     }
 }
 
 impl<L: FindLeader> ReadIndexSource for ReadIndexClient<L> {
-    async fn ask(&mut self) -> Result<u64, String> {
+    async fn request_index(&mut self) -> Result<u64, String> {
         let Some(leader) = self.leader.find()? else {
-            return self.here.index(Instant::now() + ROUND_TIMEOUT).await;
+            return self.local.index(Instant::now() + ROUND_TIMEOUT).await;
         };
         let had_stream = self.stream.is_some();
-        let answer = match self.on_stream(leader.clone()).await {
+        let response = match self.on_stream(leader.clone()).await {
             // The cached stream may have closed long ago, which implies nothing about the leader.
             Err(_) if had_stream => self.on_stream(leader).await,
-            answer => answer,
+            response => response,
         };
-        answer.unwrap_or_else(|status| Err(status.message().to_owned()))
+        response.unwrap_or_else(|status| Err(status.message().to_owned()))
     }
 }
 
-fn index(answer: proto::ReadIndexResponse) -> Result<u64, String> {
-    match answer.result {
+fn index(response: proto::ReadIndexResponse) -> Result<u64, String> {
+    match response.result {
         Some(proto::read_index_response::Result::Index(index)) => Ok(index),
         Some(proto::read_index_response::Result::NotLeader(_)) => {
             Err("the target node is no longer the leader".to_owned())

@@ -44,17 +44,20 @@ pub(crate) use leader::LeaderState;
 pub(crate) struct ReadRounds {
     reads: Rounds,
     confirmations: Rounds,
-    standing: Arc<LeaderState>,
+    leader_state: Arc<LeaderState>,
 }
 
 impl ReadRounds {
     /// Starts the rounds, which stop when all clones are dropped.
-    pub(crate) fn start(standing: LeaderState, leader: impl FindLeader) -> Self {
-        let standing = Arc::new(standing);
-        let confirmations = Rounds::start(Confirm::new(standing.clone()));
-        let reads =
-            Rounds::start(ReadIndexClient::new(leader, standing.clone(), confirmations.clone()));
-        Self { reads, confirmations, standing }
+    pub(crate) fn start(leader_state: LeaderState, leader: impl FindLeader) -> Self {
+        let leader_state = Arc::new(leader_state);
+        let confirmations = Rounds::start(Confirm::new(leader_state.clone()));
+        let reads = Rounds::start(ReadIndexClient::new(
+            leader,
+            leader_state.clone(),
+            confirmations.clone(),
+        ));
+        Self { reads, confirmations, leader_state }
     }
 
     /// Returns an index that contains every write acknowledged before this call.
@@ -80,18 +83,18 @@ impl ReadRounds {
     /// This node isn't the leader, or no quorum confirmed its leadership.
     pub(crate) async fn index_for(
         &self,
-        asker: u64,
-        question: &proto::ReadQuestion,
+        from: u64,
+        request: &proto::ReadQuestion,
     ) -> Result<u64, String> {
-        let at_once = match &question.vote {
-            Some(vote) => self.standing.index_with(asker, &vote_from_stored(vote)),
+        let immediate = match &request.vote {
+            Some(vote) => self.leader_state.index_with(from, &vote_from_stored(vote)),
             _ => None,
         };
-        let index = match at_once {
+        let index = match immediate {
             Some(index) => index,
             None => self.index_as_leader().await?,
         };
-        self.standing.needed_elsewhere(index);
+        self.leader_state.request_commit_notification(index);
         Ok(index)
     }
 }

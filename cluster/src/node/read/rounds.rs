@@ -11,30 +11,30 @@ const READS_MAX: usize = 65_536;
 /// Timeout for one round. Its reads then retry until their own deadlines.
 pub(super) const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
 
-type Answer = oneshot::Sender<Result<u64, String>>;
+type Responder = oneshot::Sender<Result<u64, String>>;
 
 /// The source of a round's read index.
 pub(super) trait ReadIndexSource: Send + 'static {
     /// Requests an index that contains every write acknowledged before this call. The future is
     /// dropped after [`ROUND_TIMEOUT`].
-    fn ask(&mut self) -> impl Future<Output = Result<u64, String>> + Send;
+    fn request_index(&mut self) -> impl Future<Output = Result<u64, String>> + Send;
 }
 
 /// Shares one request among all waiting reads. A read that arrives while a request is in flight gets the
 /// result of the next one.
 #[derive(Clone)]
 pub(super) struct Rounds {
-    waiting: mpsc::Sender<Answer>,
+    waiting: mpsc::Sender<Responder>,
 }
 
 impl Rounds {
     /// Starts the rounds, which stop when all clones are dropped.
-    pub(super) fn start(mut question: impl ReadIndexSource) -> Self {
-        let (sender, mut waiting) = mpsc::channel::<Answer>(READS_MAX);
+    pub(super) fn start(mut source: impl ReadIndexSource) -> Self {
+        let (sender, mut waiting) = mpsc::channel::<Responder>(READS_MAX);
         tokio::spawn(async move {
             let mut batch = Vec::new();
             while waiting.recv_many(&mut batch, READS_MAX).await > 0 {
-                let round = tokio::time::timeout(ROUND_TIMEOUT, question.ask());
+                let round = tokio::time::timeout(ROUND_TIMEOUT, source.request_index());
                 let index = round.await.unwrap_or_else(|_| Err("request timed out".to_owned()));
                 for read in batch.drain(..) {
                     read.send(index.clone()).ok();
@@ -49,8 +49,8 @@ impl Rounds {
     /// # Errors
     /// The round failed, the deadline passed, or too many reads are waiting. The caller may retry.
     pub(super) async fn index(&self, deadline: Instant) -> Result<u64, String> {
-        let (answer, index) = oneshot::channel();
-        self.waiting.try_send(answer).map_err(|_| "too many reads are waiting".to_owned())?;
+        let (responder, index) = oneshot::channel();
+        self.waiting.try_send(responder).map_err(|_| "too many reads are waiting".to_owned())?;
         match tokio::time::timeout_at(deadline, index).await {
             Ok(Ok(index)) => index,
             Ok(Err(_)) => Err("this node is shutting down".to_owned()),
@@ -71,37 +71,37 @@ mod tests {
 
     /// Responds with the request's sequence number, once the test permits.
     struct Numbered {
-        answers: Arc<Semaphore>,
-        asked: watch::Sender<u64>,
+        permits: Arc<Semaphore>,
+        requests: watch::Sender<u64>,
     }
 
     impl ReadIndexSource for Numbered {
-        async fn ask(&mut self) -> Result<u64, String> {
-            self.asked.send_modify(|asked| *asked += 1);
-            self.answers.acquire().await.unwrap().forget();
-            Ok(*self.asked.borrow())
+        async fn request_index(&mut self) -> Result<u64, String> {
+            self.requests.send_modify(|requests| *requests += 1);
+            self.permits.acquire().await.unwrap().forget();
+            Ok(*self.requests.borrow())
         }
     }
 
     #[tokio::test]
     async fn reads_that_arrive_during_a_request_all_share_the_result_of_the_next() {
-        let (answers, mut asked) = (Arc::new(Semaphore::new(0)), watch::channel(0));
-        let rounds = Rounds::start(Numbered { answers: answers.clone(), asked: asked.0 });
+        let (permits, mut requests) = (Arc::new(Semaphore::new(0)), watch::channel(0));
+        let rounds = Rounds::start(Numbered { permits: permits.clone(), requests: requests.0 });
         let deadline = Instant::now() + Duration::from_secs(60);
-        let ask = || {
+        let read = || {
             tokio::spawn({
                 let rounds = rounds.clone();
                 async move { rounds.index(deadline).await }
             })
         };
-        let first = ask();
-        asked.1.wait_for(|asked| *asked == 1).await.unwrap();
+        let first = read();
+        requests.1.wait_for(|requests| *requests == 1).await.unwrap();
         // The first request is in flight, so its result may be too old for a read that arrives now.
-        let later: Vec<_> = (0..50).map(|_| ask()).collect();
+        let later: Vec<_> = (0..50).map(|_| read()).collect();
         while rounds.waiting.max_capacity() - rounds.waiting.capacity() < later.len() {
             tokio::task::yield_now().await;
         }
-        answers.add_permits(2);
+        permits.add_permits(2);
         assert_eq!(first.await.unwrap(), Ok(1));
         for read in later {
             assert_eq!(read.await.unwrap(), Ok(2));

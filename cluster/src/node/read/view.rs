@@ -9,7 +9,7 @@ use super::ReadRounds;
 #[cfg(any(test, feature = "mutants"))]
 use crate::bugs::{Bug, planted};
 use crate::error::ReadIndexError;
-use crate::node::core::{Core, ENDING, RETRY_PAUSE};
+use crate::node::core::{Core, RETRY_DELAY, SHUTTING_DOWN};
 use crate::request::Consistency;
 use crate::store::View;
 
@@ -53,20 +53,20 @@ async fn newest_index(
 ) -> Result<u64, ReadIndexError> {
     let mut changes = None;
     loop {
-        if let Some(reason) = stuck_leader(core) {
+        if let Some(reason) = unhealthy_leader_reason(core) {
             return Err(ReadIndexError::Unavailable(reason));
         }
         let reason = match rounds.index(deadline).await {
             Ok(index) => return Ok(index),
             Err(reason) => reason,
         };
-        let pause_end = Instant::now() + RETRY_PAUSE;
-        if pause_end >= deadline {
+        let retry_at = Instant::now() + RETRY_DELAY;
+        if retry_at >= deadline {
             return Err(ReadIndexError::Unavailable(reason));
         }
         let changes = changes.get_or_insert_with(|| core.raft.server_metrics());
-        if let Ok(Err(_)) = tokio::time::timeout_at(pause_end, changes.changed()).await {
-            return Err(ReadIndexError::Unavailable(ENDING.to_owned()));
+        if let Ok(Err(_)) = tokio::time::timeout_at(retry_at, changes.changed()).await {
+            return Err(ReadIndexError::Unavailable(SHUTTING_DOWN.to_owned()));
         }
     }
 }
@@ -84,14 +84,14 @@ async fn wait_applied(core: &Core, demanded: u64, deadline: Instant) -> Result<(
 }
 
 fn check_in_service(core: &Core) -> Result<(), ReadIndexError> {
-    match core.damaged() {
+    match core.corruption() {
         Some(reason) => Err(ReadIndexError::OutOfService(reason)),
         None => Ok(()),
     }
 }
 
 /// Returns the reason if this node is the leader but has corrupt data or a stalled disk.
-fn stuck_leader(core: &Core) -> Option<String> {
-    let reason = core.health.unfit()?;
+fn unhealthy_leader_reason(core: &Core) -> Option<String> {
+    let reason = core.health.unhealthy_reason()?;
     (core.leader() == Some(core.node_id())).then_some(reason)
 }

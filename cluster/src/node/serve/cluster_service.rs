@@ -6,8 +6,8 @@ use peat_gateway_proto::cluster as proto;
 use peat_gateway_proto::cluster::cluster_server::Cluster;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::proposals::{self, ProposalAnswers};
-use super::read_index::{self, Answers};
+use super::proposals::{self, ProposalResponses};
+use super::read_index::{self, ResponseStream};
 use crate::blocking::blocking;
 use crate::node::membership::message;
 use crate::node::parts::Parts;
@@ -15,7 +15,7 @@ use crate::node::watching::consistency;
 use crate::node::write::streams::ProposalStreams;
 use crate::node::{raise, status};
 use crate::transport::admission::{Admission, out_of_service};
-use crate::transport::peer_acks::promise_to_stored;
+use crate::transport::peer_acks::ack_to_stored;
 use crate::transport::token::{TokenKey, proves};
 use crate::wire::stored::member_to_stored;
 use crate::wire::versions::versions_to_wire;
@@ -34,13 +34,13 @@ impl Cluster for ClusterService {
         &self,
         request: Request<proto::IdentifyRequest>,
     ) -> Result<Response<proto::IdentifyResponse>, Status> {
-        let asked = request.into_inner();
-        if !proves(&self.token.identify(&asked.challenge), &asked.token_proof) {
+        let request = request.into_inner();
+        if !proves(&self.token.identify(&request.challenge), &request.token_proof) {
             return Err(wrong_token());
         }
         let identity = &self.parts.core.identity;
         let member = &self.parts.core.member;
-        let proof = self.token.identified(&asked.challenge, identity.node_id());
+        let proof = self.token.identified(&request.challenge, identity.node_id());
         Ok(Response::new(proto::IdentifyResponse {
             node_id: identity.node_id(),
             cluster_id: identity.cluster_id().map(|id| id.to_vec().into()).unwrap_or_default(),
@@ -62,28 +62,28 @@ impl Cluster for ClusterService {
         &self,
         request: Request<proto::AdoptRequest>,
     ) -> Result<Response<proto::AdoptResponse>, Status> {
-        let asked = request.into_inner();
-        if !proves(&self.token.adopt(&asked.cluster_id, asked.node_id), &asked.token_proof) {
+        let request = request.into_inner();
+        if !proves(&self.token.adopt(&request.cluster_id, request.node_id), &request.token_proof) {
             return Err(wrong_token());
         }
         let identity = self.parts.core.identity.clone();
-        if asked.node_id != identity.node_id() {
+        if request.node_id != identity.node_id() {
             return Err(Status::failed_precondition("the request is for another node"));
         }
-        let cluster_id = <[u8; 16]>::try_from(asked.cluster_id.as_ref())
+        let cluster_id = <[u8; 16]>::try_from(request.cluster_id.as_ref())
             .map_err(|_| Status::invalid_argument("a cluster ID must be 16 bytes"))?;
         let store = self.parts.core.store.clone();
-        let belongs_to = blocking(move || identity.adopt(&store, cluster_id))
+        let bound_to = blocking(move || identity.adopt(&store, cluster_id))
             .await
             .map_err(|error| Status::internal(error.to_string()))?
             .map_err(Status::internal)?;
         Ok(Response::new(proto::AdoptResponse {
-            adopted: belongs_to == cluster_id,
-            cluster_id: belongs_to.to_vec().into(),
+            adopted: bound_to == cluster_id,
+            cluster_id: bound_to.to_vec().into(),
         }))
     }
 
-    type ProposeStream = ProposalAnswers;
+    type ProposeStream = ProposalResponses;
 
     async fn propose(
         &self,
@@ -93,18 +93,18 @@ impl Cluster for ClusterService {
         proposals::serve(&self.proposals, &self.parts, request.into_inner()).map(Response::new)
     }
 
-    type ReadIndexesStream = Answers<proto::ReadAnswer>;
+    type ReadIndexesStream = ResponseStream<proto::ReadAnswer>;
 
     async fn read_indexes(
         &self,
         request: Request<Streaming<proto::ReadQuestion>>,
     ) -> Result<Response<Self::ReadIndexesStream>, Status> {
         let from = self.admission.check(request.metadata())?;
-        let answers = read_index::read_indexes(self.parts.clone(), from, request.into_inner());
-        Ok(Response::new(answers))
+        let responses = read_index::read_indexes(self.parts.clone(), from, request.into_inner());
+        Ok(Response::new(responses))
     }
 
-    type ConfirmStream = Answers<proto::ConfirmAnswer>;
+    type ConfirmStream = ResponseStream<proto::ConfirmAnswer>;
 
     async fn confirm(
         &self,
@@ -121,7 +121,7 @@ impl Cluster for ClusterService {
         self.admission.check(request.metadata())?;
         let mut status =
             status::to_wire(status::local_status(&self.parts.core), self.parts.core.leader());
-        status::tell_membership(&self.parts.core, &mut status);
+        status::add_membership(&self.parts.core, &mut status);
         status.clock_ms = self.parts.core.clocks.now_ms();
         Ok(Response::new(status))
     }
@@ -131,7 +131,9 @@ impl Cluster for ClusterService {
         request: Request<proto::RaiseVersionRequest>,
     ) -> Result<Response<proto::RaiseVersionResponse>, Status> {
         self.admission.check(request.metadata())?;
-        Ok(Response::new(raise::answer_raise(self.parts.raiser(), request.into_inner()).await))
+        Ok(Response::new(
+            raise::handle_raise_request(self.parts.upgrader(), request.into_inner()).await,
+        ))
     }
 
     async fn change_membership(
@@ -139,8 +141,9 @@ impl Cluster for ClusterService {
         request: Request<proto::MembershipRequest>,
     ) -> Result<Response<proto::MembershipResponse>, Status> {
         let from = self.admission.check(request.metadata())?;
-        let answer = self.parts.orders().change_members_here(request.into_inner(), from).await;
-        answer.map(Response::new).map_err(Status::invalid_argument)
+        let response =
+            self.parts.membership_router().change_members_locally(request.into_inner(), from).await;
+        response.map(Response::new).map_err(Status::invalid_argument)
     }
 
     async fn join(
@@ -148,19 +151,23 @@ impl Cluster for ClusterService {
         request: Request<proto::JoinRequest>,
     ) -> Result<Response<proto::MembershipResponse>, Status> {
         let source = request.remote_addr().map(|address| address.ip().to_string());
-        let asked = request.into_inner();
-        let joins =
-            message::announced(asked.member, asked.boot_id).map_err(Status::invalid_argument)?;
-        let address = &joins.member.peer_address;
-        if !proves(&self.token.join(&asked.cluster_id, joins.node_id, address), &asked.token_proof)
-        {
+        let request = request.into_inner();
+        let joining = message::announced(request.member, request.boot_id)
+            .map_err(Status::invalid_argument)?;
+        let address = &joining.member.peer_address;
+        if !proves(
+            &self.token.join(&request.cluster_id, joining.node_id, address),
+            &request.token_proof,
+        ) {
             return Err(wrong_token());
         }
         let own = self.parts.core.cluster_id().map(|id| id.to_vec()).unwrap_or_default();
-        if own != asked.cluster_id.as_ref() {
+        if own != request.cluster_id.as_ref() {
             return Err(Status::failed_precondition("this node belongs to another cluster"));
         }
-        Ok(Response::new(self.parts.orders().join_here(joins, source.unwrap_or_default()).await))
+        Ok(Response::new(
+            self.parts.membership_router().handle_join(joining, source.unwrap_or_default()).await,
+        ))
     }
 
     async fn promised(
@@ -168,9 +175,9 @@ impl Cluster for ClusterService {
         request: Request<proto::PromisedRequest>,
     ) -> Result<Response<proto::PromisedResponse>, Status> {
         let from = self.admission.check(request.metadata())?;
-        let promise = self.parts.promises.of(from);
-        let promise = promise.map(|promise| promise_to_stored(from, &promise));
-        Ok(Response::new(proto::PromisedResponse { promise }))
+        let ack = self.parts.peer_acks.of(from);
+        let ack = ack.map(|ack| ack_to_stored(from, &ack));
+        Ok(Response::new(proto::PromisedResponse { promise: ack }))
     }
 
     async fn ask_local(
@@ -178,8 +185,8 @@ impl Cluster for ClusterService {
         request: Request<proto::AskLocalRequest>,
     ) -> Result<Response<proto::AskLocalResponse>, Status> {
         self.admission.check(request.metadata())?;
-        let answer = self.parts.surveys.respond(request.into_inner().question).await?;
-        Ok(Response::new(proto::AskLocalResponse { answer }))
+        let response = self.parts.peer_queries.respond(request.into_inner().question).await?;
+        Ok(Response::new(proto::AskLocalResponse { answer: response }))
     }
 
     async fn state_hashes(
@@ -187,11 +194,11 @@ impl Cluster for ClusterService {
         request: Request<proto::StateHashesRequest>,
     ) -> Result<Response<proto::StateHashesResponse>, Status> {
         self.admission.check(request.metadata())?;
-        if let Some(reason) = self.parts.core.damaged() {
+        if let Some(reason) = self.parts.core.corruption() {
             // A corrupt node's hashes would count against healthy nodes.
             return Err(out_of_service(&reason));
         }
-        Ok(Response::new(consistency::answer(self.parts.core.store.state_hashes())))
+        Ok(Response::new(consistency::hashes_to_wire(self.parts.core.store.state_hashes())))
     }
 }
 

@@ -31,15 +31,15 @@ use crate::node::write::forward;
 use crate::node::write::streams::ProposalStreams;
 
 /// Maximum number of responses queued for one node's connection. No proposals are read while it is full.
-const ANSWER_BUFFER: usize = 1_024;
+const RESPONSE_BUFFER: usize = 1_024;
 /// Maximum timeout for a forwarded proposal. Longer timeouts are clamped to this.
 const PROPOSE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// Interval between keepalives while no response is ready.
-const SIGN_INTERVAL: Duration = Duration::from_millis(100);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The stream of responses to another node.
-pub(crate) type ProposalAnswers = ReceiverStream<Result<proto::ProposeResponse, Status>>;
+pub(crate) type ProposalResponses = ReceiverStream<Result<proto::ProposeResponse, Status>>;
 
 /// Serves one stream until the connection closes or this node stops.
 ///
@@ -51,55 +51,56 @@ pub(crate) fn serve<S>(
     streams: &ProposalStreams,
     parts: &Arc<Parts>,
     proposals: S,
-) -> Result<ProposalAnswers, Status>
+) -> Result<ProposalResponses, Status>
 where
     S: Stream<Item = Result<proto::ProposeRequest, Status>> + Send + Unpin + 'static,
 {
     if streams.leaving.is_cancelled() {
         return Err(Status::unavailable("this node is stopping and no longer accepts proposals"));
     }
-    let (answers, outgoing) = mpsc::channel(ANSWER_BUFFER);
-    streams.open.spawn(run(parts.clone(), proposals, answers, streams.leaving.clone()));
+    let (responses, outgoing) = mpsc::channel(RESPONSE_BUFFER);
+    streams.open.spawn(run(parts.clone(), proposals, responses, streams.leaving.clone()));
     Ok(ReceiverStream::new(outgoing))
 }
 
 async fn run<S>(
     parts: Arc<Parts>,
     mut proposals: S,
-    answers: mpsc::Sender<Result<proto::ProposeResponse, Status>>,
+    responses: mpsc::Sender<Result<proto::ProposeResponse, Status>>,
     leaving: CancellationToken,
 ) where
     S: Stream<Item = Result<proto::ProposeRequest, Status>> + Unpin,
 {
     // Proposals are polled here. Separate tasks would be woken one by one, and each would wake the
     // connection for a single response.
-    let mut under_way = FuturesUnordered::new();
-    let mut signs = tokio::time::interval(SIGN_INTERVAL);
+    let mut in_flight = FuturesUnordered::new();
+    let mut keepalives = tokio::time::interval(KEEPALIVE_INTERVAL);
     let mut last_read = 0;
     let left = loop {
         let next = tokio::select! {
             biased;
             () = leaving.cancelled() => break true,
-            Some(answer) = next_answer(&parts.core, &mut under_way, &mut signs) => {
+            Some(response) = next_response(&parts.core, &mut in_flight, &mut keepalives) => {
                 // The other node may be gone, in which case it treats the outcome as unknown.
-                answers.send(Ok(answer)).await.ok();
+                responses.send(Ok(response)).await.ok();
                 continue;
             }
             next = proposals.next() => next,
         };
         let Some(Ok(proposal)) = next else { break false };
         last_read = proposal.number;
-        if under_way.is_empty() {
-            signs.reset();
+        if in_flight.is_empty() {
+            keepalives.reset();
         }
-        under_way.push(propose(parts.clone(), proposal));
+        in_flight.push(propose(parts.clone(), proposal));
     };
     if left {
-        while let Some(answer) = next_answer(&parts.core, &mut under_way, &mut signs).await {
-            answers.send(Ok(answer)).await.ok();
+        while let Some(response) = next_response(&parts.core, &mut in_flight, &mut keepalives).await
+        {
+            responses.send(Ok(response)).await.ok();
         }
-        answers.send(Ok(forward::closing(last_read))).await.ok();
-        drop(answers);
+        responses.send(Ok(forward::closing(last_read))).await.ok();
+        drop(responses);
         // Dropping the connection now could lose the closing message. The other node closes its side
         // once it receives that message or sees the stream end. Proposals that arrive before then are
         // ignored.
@@ -108,18 +109,18 @@ async fn run<S>(
 }
 
 /// Waits for a response, or until a keepalive is due. Returns `None` if nothing is in flight. Cancel-safe.
-async fn next_answer(
+async fn next_response(
     core: &Core,
-    under_way: &mut FuturesUnordered<impl Future<Output = proto::ProposeResponse>>,
-    signs: &mut Interval,
+    in_flight: &mut FuturesUnordered<impl Future<Output = proto::ProposeResponse>>,
+    keepalives: &mut Interval,
 ) -> Option<proto::ProposeResponse> {
     loop {
         tokio::select! {
             biased;
-            answer = under_way.next() => return answer,
-            _ = signs.tick() => {
-                if core.is_in_touch() {
-                    return Some(forward::sign_of_life());
+            response = in_flight.next() => return response,
+            _ = keepalives.tick() => {
+                if core.has_leader_contact() {
+                    return Some(forward::keepalive());
                 }
             }
         }
@@ -128,6 +129,6 @@ async fn next_answer(
 
 async fn propose(parts: Arc<Parts>, proposal: proto::ProposeRequest) -> proto::ProposeResponse {
     let timeout = Duration::from_millis(proposal.timeout_ms).min(PROPOSE_TIMEOUT_MAX);
-    let attempt = parts.proposals().propose_here(proposal.envelope, timeout).await;
-    forward::answer(proposal.number, attempt)
+    let attempt = parts.proposals().propose_locally(proposal.envelope, timeout).await;
+    forward::attempt_to_wire(proposal.number, attempt)
 }

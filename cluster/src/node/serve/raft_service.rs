@@ -26,7 +26,7 @@ pub(crate) struct RaftService {
     pub(crate) store: Store,
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) lost_leader: LostLeader,
-    pub(crate) promises: PeerAcks,
+    pub(crate) peer_acks: PeerAcks,
     /// Calls wait until the other nodes have confirmed this node's disk.
     pub(crate) disk: ConfirmedDisk,
 }
@@ -40,22 +40,22 @@ impl Raft for RaftService {
         self.disk.confirmed().await?;
         let arrived = Instant::now();
         let append = rpc::append_from_wire(request.get_ref()).map_err(invalid)?;
-        self.promises.leads(&append.vote);
+        self.peer_acks.record_leader(&append.vote);
         let (previous, last) = rpc::append_range(&append);
         // Heartbeats arrive through this RPC, so leader contact is recorded here.
-        if self.store.promised_vote().is_none_or(|promised| append.vote >= promised) {
-            self.contact.heard(arrived);
+        if self.store.latest_vote().is_none_or(|latest| append.vote >= latest) {
+            self.contact.record(arrived);
         }
         // A leader may not know all of its predecessor's commits until an entry of its own term is
         // committed.
         let term = append.vote.leader_id.term;
         let committed = append.leader_commit.filter(|id| id.leader_id.term == term);
-        let answer = self.raft.append_entries(append).await.map_err(ended)?;
-        let result: StreamAppendResult<TypeConfig> = answer.into_stream_result(previous, last);
+        let response = self.raft.append_entries(append).await.map_err(raft_stopped)?;
+        let result: StreamAppendResult<TypeConfig> = response.into_stream_result(previous, last);
         if let Some(committed) = committed
             && !matches!(result, Err(openraft::raft::StreamAppendError::HigherVote(_)))
         {
-            self.contact.taken_in(arrived, committed.index);
+            self.contact.record_processed(arrived, committed.index);
         }
         Ok(Response::new(rpc::append_result_to_wire(&result)))
     }
@@ -71,19 +71,19 @@ impl Raft for RaftService {
         let watched =
             admission::caller(request.metadata()).map(|node| self.lost_leader.watch(node));
         // An undecodable message closes the stream. The leader opens another one and retries.
-        let promises = self.promises.clone();
+        let peer_acks = self.peer_acks.clone();
         let appends = request
             .into_inner()
             .map(|message| message.and_then(|m| rpc::append_from_wire(&m).map_err(invalid)))
-            .inspect_ok(move |append| promises.leads(&append.vote))
+            .inspect_ok(move |append| peer_acks.record_leader(&append.vote))
             .scan(watched, |_goes_with_the_stream, append| {
                 let append = append
                     .inspect_err(|status| tracing::debug!(%status, "an append stream ended"))
                     .ok();
                 std::future::ready(append)
             });
-        let answers = in_order(&self.raft, appends);
-        Ok(Response::new(answers))
+        let responses = in_order(&self.raft, appends);
+        Ok(Response::new(responses))
     }
 
     async fn vote(
@@ -92,8 +92,8 @@ impl Raft for RaftService {
     ) -> Result<Response<proto::VoteResponse>, Status> {
         self.disk.confirmed().await?;
         let vote = rpc::vote_request_from_wire(request.get_ref()).map_err(invalid)?;
-        let answer = self.raft.vote(vote).await.map_err(ended)?;
-        Ok(Response::new(rpc::vote_response_to_wire(&answer)))
+        let response = self.raft.vote(vote).await.map_err(raft_stopped)?;
+        Ok(Response::new(rpc::vote_response_to_wire(&response)))
     }
 
     async fn pre_vote(
@@ -102,8 +102,8 @@ impl Raft for RaftService {
     ) -> Result<Response<proto::VoteResponse>, Status> {
         self.disk.confirmed().await?;
         let vote = rpc::vote_request_from_wire(request.get_ref()).map_err(invalid)?;
-        let answer = self.raft.pre_vote(vote).await.map_err(ended)?;
-        Ok(Response::new(rpc::vote_response_to_wire(&answer)))
+        let response = self.raft.pre_vote(vote).await.map_err(raft_stopped)?;
+        Ok(Response::new(rpc::vote_response_to_wire(&response)))
     }
 
     async fn install_snapshot(
@@ -120,8 +120,8 @@ impl Raft for RaftService {
     ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
         self.disk.confirmed().await?;
         let transfer = rpc::transfer_from_wire(request.get_ref()).map_err(invalid)?;
-        let answer = self.raft.handle_transfer_leader(transfer).await.map_err(ended)?;
-        let reason = answer.err().map(|error| error.to_string());
+        let response = self.raft.handle_transfer_leader(transfer).await.map_err(raft_stopped)?;
+        let reason = response.err().map(|error| error.to_string());
         Ok(Response::new(proto::TransferLeaderResponse {
             accepted: reason.is_none(),
             reason: reason.unwrap_or_default(),
@@ -138,9 +138,9 @@ fn in_order(
     raft: &openraft::Raft<TypeConfig, Machine>,
     appends: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static,
 ) -> Pin<Box<dyn Stream<Item = Result<proto::AppendResponse, Status>> + Send>> {
-    Box::pin(raft.stream_append(appends).map(|answer| match answer {
+    Box::pin(raft.stream_append(appends).map(|response| match response {
         Ok(result) => Ok(rpc::append_result_to_wire(&result)),
-        Err(fatal) => Err(ended(fatal)),
+        Err(fatal) => Err(raft_stopped(fatal)),
     }))
 }
 
@@ -149,7 +149,7 @@ fn invalid(error: InvalidMessage) -> Status {
 }
 
 /// Returns the status for a call that fails because Raft has shut down on this node.
-fn ended(error: impl std::fmt::Display) -> Status {
+fn raft_stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("consensus stopped on this node: {error}"))
 }
 
@@ -188,12 +188,12 @@ mod tests {
         let (sender, waiting) = mpsc::channel(BURST as usize);
         appends.for_each(|append| sender.try_send(append).unwrap());
         drop(sender);
-        let answers: Vec<_> = in_order(&raft, ReceiverStream::new(waiting)).collect().await;
-        for (index, answer) in answers.iter().enumerate() {
-            let result = rpc::append_result_from_wire(answer.as_ref().unwrap()).unwrap();
+        let responses: Vec<_> = in_order(&raft, ReceiverStream::new(waiting)).collect().await;
+        for (index, response) in responses.iter().enumerate() {
+            let result = rpc::append_result_from_wire(response.as_ref().unwrap()).unwrap();
             assert_eq!(result.unwrap(), Some(log_id(1, index as u64)));
         }
-        assert_eq!(answers.len() as u64, BURST);
+        assert_eq!(responses.len() as u64, BURST);
         raft.shutdown().await.unwrap();
     }
 }

@@ -13,7 +13,7 @@ use crate::transport::admission::out_of_service;
 use crate::wire::stored::vote_to_stored;
 
 /// The stream of responses to another node, in request order.
-pub(crate) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+pub(crate) type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// Handles one read index request. Returns an index only if this node is the leader.
 ///
@@ -21,16 +21,16 @@ pub(crate) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send
 /// This node is out of service.
 async fn read_index(
     parts: &Parts,
-    asker: u64,
-    question: &proto::ReadQuestion,
+    from: u64,
+    request: &proto::ReadQuestion,
 ) -> Result<proto::ReadIndexResponse, Status> {
     use proto::read_index_response::Result as Wire;
-    if let Some(reason) = parts.core.damaged() {
+    if let Some(reason) = parts.core.corruption() {
         return Err(out_of_service(&reason));
     }
     let leader = parts.core.leader();
     let result = if leader == Some(parts.core.node_id()) {
-        match parts.reads.index_for(asker, question).await {
+        match parts.reads.index_for(from, request).await {
             Ok(index) => Wire::Index(index),
             Err(reason) => Wire::Unavailable(reason),
         }
@@ -45,33 +45,33 @@ async fn read_index(
 pub(crate) fn read_indexes<S>(
     parts: Arc<Parts>,
     from: u64,
-    questions: S,
-) -> Answers<proto::ReadAnswer>
+    requests: S,
+) -> ResponseStream<proto::ReadAnswer>
 where
     S: Stream<Item = Result<proto::ReadQuestion, Status>> + Send + 'static,
 {
-    Box::pin(questions.then(move |question| {
+    Box::pin(requests.then(move |request| {
         let parts = parts.clone();
         async move {
-            let question = question?;
-            let answer = read_index(&parts, from, &question).await?;
-            Ok(proto::ReadAnswer { number: question.number, answer: Some(answer) })
+            let request = request?;
+            let response = read_index(&parts, from, &request).await?;
+            Ok(proto::ReadAnswer { number: request.number, answer: Some(response) })
         }
     }))
 }
 
 /// Handles a leader's requests for this voter's current vote.
-pub(crate) fn confirm<S>(parts: Arc<Parts>, questions: S) -> Answers<proto::ConfirmAnswer>
+pub(crate) fn confirm<S>(parts: Arc<Parts>, requests: S) -> ResponseStream<proto::ConfirmAnswer>
 where
     S: Stream<Item = Result<proto::ConfirmQuestion, Status>> + Send + 'static,
 {
-    Box::pin(questions.map(move |question| {
-        let proto::ConfirmQuestion { number } = question?;
-        if let Some(reason) = parts.core.damaged() {
+    Box::pin(requests.map(move |request| {
+        let proto::ConfirmQuestion { number } = request?;
+        if let Some(reason) = parts.core.corruption() {
             // A corrupt node's vote must not confirm a read.
             return Err(out_of_service(&reason));
         }
-        let vote = parts.core.store.promised_vote();
+        let vote = parts.core.store.latest_vote();
         Ok(proto::ConfirmAnswer { number, vote: vote.as_ref().map(vote_to_stored) })
     }))
 }

@@ -15,7 +15,7 @@ use crate::transport::snapshot;
 /// The number of log entries that a node retains, which is also the number applied between snapshots.
 const KEPT: u64 = 20;
 
-fn forgets_soon(config: &mut ClusterConfig) {
+fn short_log_retention(config: &mut ClusterConfig) {
     config.timing.snapshot_entries = KEPT;
     config.timing.entries_kept = KEPT;
 }
@@ -28,8 +28,8 @@ async fn write_many(cluster: &Cluster, through: usize, name: &str) {
 
 /// Returns a cluster in which the node at the returned index is receiving a snapshot. The snapshot's rows are
 /// loaded once the returned guard is dropped.
-async fn one_that_loads() -> (Cluster, usize, impl Sized + Send) {
-    let mut cluster = Cluster::of_three_with(forgets_soon).await;
+async fn cluster_loading_snapshot() -> (Cluster, usize, impl Sized + Send) {
+    let mut cluster = Cluster::of_three_with(short_log_retention).await;
     let behind = cluster.follower().await;
     cluster.kill(behind);
     let leader = cluster.leader().await;
@@ -59,7 +59,7 @@ async fn one_that_loads() -> (Cluster, usize, impl Sized + Send) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn node_that_was_down_past_log_retention_catches_up_from_a_snapshot() {
-    let (cluster, behind, hold) = one_that_loads().await;
+    let (cluster, behind, hold) = cluster_loading_snapshot().await;
     drop(hold);
     cluster.wait_agreement().await;
     let node = cluster.handle(behind);
@@ -71,7 +71,7 @@ async fn node_that_was_down_past_log_retention_catches_up_from_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn one_snapshot_suffices_despite_concurrent_writes() {
-    let (cluster, behind, hold) = one_that_loads().await;
+    let (cluster, behind, hold) = cluster_loading_snapshot().await;
     let leader = cluster.leader().await;
     write_many(&cluster, leader, "meanwhile").await;
     drop(hold);
@@ -89,7 +89,7 @@ async fn one_snapshot_suffices_despite_concurrent_writes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn node_that_loads_a_snapshot_votes() {
-    let (mut cluster, behind, hold) = one_that_loads().await;
+    let (mut cluster, behind, hold) = cluster_loading_snapshot().await;
     let leader = cluster.leader().await;
     cluster.kill(leader);
     // Two nodes are left. The node that is loading a snapshot can vote, but can't accept entries.
@@ -143,7 +143,7 @@ async fn node_with_high_apply_lag_is_not_ready_and_rejects_reads_that_require_fr
     .await;
     let mut new = Consistency { stale: true, max_staleness: Some(TIMEOUT), min_index: 0 };
     // Reads become aware of the lag with the next heartbeat.
-    let refused = tokio::time::timeout(TIMEOUT, async {
+    let result = tokio::time::timeout(TIMEOUT, async {
         loop {
             match behind.read(new, Duration::from_millis(100)).await {
                 Ok(_) | Err(ReadIndexError::Stale { .. }) => tokio::task::yield_now().await,
@@ -151,8 +151,8 @@ async fn node_with_high_apply_lag_is_not_ready_and_rejects_reads_that_require_fr
             }
         }
     });
-    let refused = refused.await.unwrap();
-    assert!(matches!(refused, ReadIndexError::Behind { .. }), "{refused:?}");
+    let result = result.await.unwrap();
+    assert!(matches!(result, ReadIndexError::Behind { .. }), "{result:?}");
     drop(hold);
     // The last heartbeat may be older than the last write.
     new.min_index = cluster.handle(leader).parts.core.store.applied_index();

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use peat_gateway_state::query;
 
-use super::{PATIENCE, alarms_are, alarms_seen, leads, other_leads};
+use super::{WAIT_TIMEOUT, alarms_are, alarms_seen, leads, other_leads};
 use crate::error::ProposeError;
 use crate::handle::Handle;
 use crate::membership::MembershipOrder;
@@ -10,13 +10,13 @@ use crate::support::{Cluster, wait, write};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-fn plant(handle: &Handle, late: Duration) {
-    handle.parts.core.clocks.plant(late);
+fn inject(handle: &Handle, late: Duration) {
+    handle.parts.core.clocks.inject(late);
 }
 
 /// Retries a write until a leader accepts it. The rejected attempts had no effect.
-async fn write_patiently(handle: &Handle, name: &str) {
-    let end = std::time::Instant::now() + PATIENCE;
+async fn write_with_retries(handle: &Handle, name: &str) {
+    let end = std::time::Instant::now() + WAIT_TIMEOUT;
     while let Err(error) = write(handle, name).await {
         let nothing = matches!(error, ProposeError::Unavailable(_));
         assert!(nothing && std::time::Instant::now() < end, "{error}");
@@ -35,8 +35,8 @@ async fn leader_whose_clock_jumps_timestamps_nothing_and_transfers_leadership() 
     let handle = cluster.handle(wrong);
     write(&handle, "before").await.unwrap();
     let right = cluster.handle((wrong + 1) % 3);
-    plant(&handle, HOUR);
-    write_patiently(&handle, "through-the-wrong-one").await;
+    inject(&handle, HOUR);
+    write_with_retries(&handle, "through-the-wrong-one").await;
     let new = other_leads(&cluster, wrong).await;
     assert!(!leads(&handle));
     let half_an_hour_ms = 1_800_000;
@@ -48,13 +48,13 @@ async fn leader_whose_clock_jumps_timestamps_nothing_and_transfers_leadership() 
     assert!((half_an_hour_ms..4_000_000).contains(&offset_ms.unsigned_abs()), "{offset_ms}");
     assert_eq!(handle.check_readiness(), Ok(()), "the node still follows and serves");
 
-    plant(&handle, Duration::ZERO);
+    inject(&handle, Duration::ZERO);
     alarms_are(&handle, &[]).await;
     // The node may lead again.
     let order = MembershipOrder::Transfer { to: Some(handle.node_id()) };
-    cluster.order(new, order).await.unwrap();
+    cluster.change_members(new, order).await.unwrap();
     wait("it leads", || if leads(&handle) { Ok(()) } else { Err("it doesn't") }).await;
-    write_patiently(&handle, "after").await;
+    write_with_retries(&handle, "after").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -63,9 +63,9 @@ async fn follower_with_a_wrong_clock_does_not_become_leader() {
     let leader = cluster.leader().await;
     let (wrong, right) = ((leader + 1) % 3, (leader + 2) % 3);
     let handle = cluster.handle(wrong);
-    plant(&handle, HOUR);
+    inject(&handle, HOUR);
     alarms_are(&handle, &["clock_wrong"]).await;
     cluster.kill(leader);
     assert_eq!(other_leads(&cluster, wrong).await, right);
-    write_patiently(&handle, "after").await;
+    write_with_retries(&handle, "after").await;
 }

@@ -18,22 +18,22 @@ fn scrubs_often(config: &mut ClusterConfig) {
 }
 
 /// Checks that a node serves nothing, and that its data directory is rejected on the next start.
-async fn is_out_of_service(cluster: &mut Cluster, place: usize, because: &str) {
-    let handle = cluster.handle(place);
+async fn is_out_of_service(cluster: &mut Cluster, node_index: usize, because: &str) {
+    let handle = cluster.handle(node_index);
     alarms_are(&handle, &["damaged"]).await;
     for consistency in [Consistency::default(), at_least(0)] {
-        let refused = handle.read(consistency, TIMEOUT).await.err();
-        assert!(matches!(refused, Some(ReadIndexError::OutOfService(_))), "{refused:?}");
+        let error = handle.read(consistency, TIMEOUT).await.err();
+        assert!(matches!(error, Some(ReadIndexError::OutOfService(_))), "{error:?}");
     }
     let reason = handle.check_readiness().unwrap_err().to_string();
     assert!(reason.contains(because) && reason.contains("remove this node"), "{reason}");
-    let path = cluster.configs[place].data_dir.join("OUT-OF-SERVICE");
+    let path = cluster.configs[node_index].data_dir.join("OUT-OF-SERVICE");
     wait("the directory is marked", || path.metadata().map(drop)).await;
     drop(handle);
-    cluster.kill(place);
-    let end = std::time::Instant::now() + super::PATIENCE;
-    let refused = loop {
-        match Node::start(cluster.configs[place].clone()).await {
+    cluster.kill(node_index);
+    let end = std::time::Instant::now() + super::WAIT_TIMEOUT;
+    let error = loop {
+        match Node::start(cluster.configs[node_index].clone()).await {
             Ok(_) => panic!("an out-of-service directory was opened"),
             Err(StartError::DataDirectory { reason, .. }) if reason.contains("out of service") => {
                 break reason;
@@ -43,11 +43,11 @@ async fn is_out_of_service(cluster: &mut Cluster, place: usize, because: &str) {
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
-    assert!(refused.contains(because), "{refused}");
+    assert!(error.contains(because), "{error}");
 }
 
-fn plant_row(handle: &Handle, honest: bool) {
-    handle.parts.core.store.plant_row(b"planted", b"row", honest);
+fn inject_row(handle: &Handle, updates_hash: bool) {
+    handle.parts.core.store.inject_row(b"planted", b"row", updates_hash);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -56,7 +56,7 @@ async fn node_whose_state_differs_from_the_majority_takes_itself_out_of_service(
     let wrong = cluster.follower().await;
     write(&cluster.handle(wrong), "before").await.unwrap();
     cluster.wait_agreement().await;
-    plant_row(&cluster.handle(wrong), true);
+    inject_row(&cluster.handle(wrong), true);
     is_out_of_service(&mut cluster, wrong, "the majority of the voters has").await;
     let leader = cluster.leader().await;
     write(&cluster.handle(leader), "after").await.unwrap();
@@ -69,7 +69,7 @@ async fn leader_whose_state_differs_stops_leading() {
     let wrong = cluster.leader().await;
     write(&cluster.handle(wrong), "before").await.unwrap();
     cluster.wait_agreement().await;
-    plant_row(&cluster.handle(wrong), true);
+    inject_row(&cluster.handle(wrong), true);
     let new = other_leads(&cluster, wrong).await;
     write(&cluster.handle(new), "after").await.unwrap();
     alarms_seen(&cluster.handle(new), &cluster.handle(wrong), &["damaged"]).await;
@@ -81,14 +81,14 @@ async fn without_a_majority_all_nodes_report_divergence_and_continue() {
     let mut cluster = Cluster::of_three_with(compares_often).await;
     let wrong = cluster.follower().await;
     cluster.wait_agreement().await;
-    let away = (0..3).find(|place| *place != wrong && *place != 0).unwrap_or(0);
+    let away = (0..3).find(|node_index| *node_index != wrong && *node_index != 0).unwrap_or(0);
     let away = if away == cluster.leader().await {
-        (0..3).find(|place| *place != wrong && *place != away).unwrap()
+        (0..3).find(|node_index| *node_index != wrong && *node_index != away).unwrap()
     } else {
         away
     };
     cluster.stop(away).await;
-    plant_row(&cluster.handle(wrong), true);
+    inject_row(&cluster.handle(wrong), true);
     for handle in cluster.running() {
         alarms_are(&handle, &["state_differs"]).await;
     }
@@ -97,19 +97,19 @@ async fn without_a_majority_all_nodes_report_divergence_and_continue() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn scrub_detects_rows_that_were_never_written() {
     let mut cluster = Cluster::of_three_with(scrubs_often).await;
-    let damaged = cluster.follower().await;
-    write(&cluster.handle(damaged), "before").await.unwrap();
+    let corrupt = cluster.follower().await;
+    write(&cluster.handle(corrupt), "before").await.unwrap();
     cluster.wait_agreement().await;
-    let handle = cluster.handle(damaged);
+    let handle = cluster.handle(corrupt);
     wait("a scrub pass has completed", || match handle.health() {
         health if health.scrubs > 0 && health.scrubbed_rows > 0 => Ok(()),
         health => Err(format!("{health:?}")),
     })
     .await;
     assert_eq!(handle.health().scrub_failures, 0);
-    plant_row(&handle, false);
+    inject_row(&handle, false);
     drop(handle);
-    is_out_of_service(&mut cluster, damaged, "the rows of the state").await;
+    is_out_of_service(&mut cluster, corrupt, "the rows of the state").await;
     let leader = cluster.leader().await;
     write(&cluster.handle(leader), "after").await.unwrap();
 }

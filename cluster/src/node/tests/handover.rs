@@ -8,7 +8,7 @@ use crate::support::{Cluster, has, wait, write};
 
 const CHANGES: usize = 10;
 /// Interval between readiness checks of a node. A proxy checks less often.
-const LOOK_PAUSE: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn every_node_stays_ready_and_accepts_writes_during_leadership_transfer() {
@@ -22,14 +22,14 @@ async fn every_node_stays_ready_and_accepts_writes_during_leadership_transfer() 
             tokio::spawn(async move {
                 while !ended.load(Ordering::Relaxed) {
                     assert_eq!(handle.check_readiness(), Ok(()), "node {node}");
-                    tokio::time::sleep(LOOK_PAUSE).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
             })
         })
         .collect();
     for change in 0..CHANGES {
         let order = MembershipOrder::Transfer { to: None };
-        cluster.order(leader, order).await.unwrap();
+        cluster.change_members(leader, order).await.unwrap();
         for node in 0..3 {
             write(&cluster.handle(node), &format!("change-{change}-{node}")).await.unwrap();
         }

@@ -15,18 +15,20 @@ use crate::handle::{Handle, Leadership};
 use crate::support::{Cluster, wait};
 
 /// Timeout for a condition, allowing for a busy machine.
-const PATIENCE: Duration = crate::support::PATIENCE;
+const WAIT_TIMEOUT: Duration = crate::support::WAIT_TIMEOUT;
 
 fn leads(handle: &Handle) -> bool {
     matches!(*handle.leadership().borrow(), Leadership::Leader { .. })
 }
 
-/// Waits until a node other than the one at `place` is the leader, and returns its index.
-async fn other_leads(cluster: &Cluster, place: usize) -> usize {
+/// Waits until a node other than the one at `node_index` is the leader, and returns its index.
+async fn other_leads(cluster: &Cluster, node_index: usize) -> usize {
     wait("another node leads", || {
         (0..cluster.nodes.len())
             .find(|other| {
-                *other != place && cluster.nodes[*other].is_some() && leads(&cluster.handle(*other))
+                *other != node_index
+                    && cluster.nodes[*other].is_some()
+                    && leads(&cluster.handle(*other))
             })
             .ok_or("none does")
     })
@@ -46,11 +48,11 @@ async fn alarms_are(handle: &Handle, wanted: &[&str]) {
     .await;
 }
 
-/// Waits until the node `asked` reports exactly the `wanted` alarms for the node `of`.
-async fn alarms_seen(asked: &Handle, of: &Handle, wanted: &[&str]) {
-    let end = std::time::Instant::now() + PATIENCE;
+/// Waits until the node `observer` reports exactly the `wanted` alarms for the node `of`.
+async fn alarms_seen(observer: &Handle, of: &Handle, wanted: &[&str]) {
+    let end = std::time::Instant::now() + WAIT_TIMEOUT;
     loop {
-        let members = asked.members(Duration::from_secs(2)).await;
+        let members = observer.members(Duration::from_secs(2)).await;
         let node = members.into_iter().find(|node| node.node_id == of.node_id());
         let codes: Vec<_> =
             node.into_iter().flat_map(|node| node.alarms).map(|alarm| alarm.code).collect();

@@ -11,18 +11,18 @@ async fn stopped_follower_reports_shutdown_instead_of_looking_for_a_leader() {
     let handle = cluster.handle(follower);
     // The follower stops first, so it still considers the leader current after the leader has stopped.
     cluster.stop(follower).await;
-    for place in (0..3).filter(|place| ![leader, follower].contains(place)) {
-        cluster.stop(place).await;
+    for node_index in (0..3).filter(|node_index| ![leader, follower].contains(node_index)) {
+        cluster.stop(node_index).await;
     }
     cluster.stop(leader).await;
-    let refused = handle.propose(&create("late"), TIMEOUT).await;
+    let result = handle.propose(&create("late"), TIMEOUT).await;
     let ending = |reason: &str| reason.contains("this node is shutting down");
-    let refused_why = match &refused {
+    let reason = match &result {
         // The stream to the known leader is closed, so the outcome may be unknown.
         Err(ProposeError::Unavailable(why) | ProposeError::Unknown(why)) => why.as_str(),
         _ => "",
     };
-    assert!(ending(refused_why), "{refused:?}");
+    assert!(ending(reason), "{result:?}");
     // The timeout would let the read look for a leader for an hour.
     let read = handle.read(Consistency::default(), Duration::from_secs(3_600));
     let unread = tokio::time::timeout(TIMEOUT, read).await.expect("it fails immediately").err();

@@ -13,8 +13,8 @@ use crate::support::{Cluster, TIMEOUT, actor, has, wait, write};
 const FULL: Space = Space { free_bytes: 1 << 20, total_bytes: 1 << 30 };
 const ROOMY: Space = Space { free_bytes: 1 << 29, total_bytes: 1 << 30 };
 
-fn plant(handle: &Handle, space: Space) {
-    handle.parts.checks.plant_space(space);
+fn inject(handle: &Handle, space: Space) {
+    handle.parts.checks.inject_space(space);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -22,14 +22,14 @@ async fn leader_low_on_space_transfers_leadership_to_a_node_with_space() {
     let cluster = Cluster::of_three_with(|_| {}).await;
     let short = cluster.leader().await;
     let handle = cluster.handle(short);
-    plant(&handle, FULL);
+    inject(&handle, FULL);
     let new = other_leads(&cluster, short).await;
     write(&cluster.handle(new), "written").await.unwrap();
     // A single follower that is low on space still forwards writes, and the leader sees its alarm.
     write(&handle, "through-the-short-one").await.unwrap();
     alarms_seen(&cluster.handle(new), &handle, &["no_space"]).await;
     assert_eq!(handle.check_readiness(), Ok(()), "it can serve");
-    plant(&handle, ROOMY);
+    inject(&handle, ROOMY);
     alarms_are(&handle, &[]).await;
 }
 
@@ -37,16 +37,16 @@ async fn leader_low_on_space_transfers_leadership_to_a_node_with_space() {
 async fn writes_are_rejected_until_a_quorum_has_space() {
     let cluster = Cluster::of_three_with(|_| {}).await;
     write(&cluster.handle(0), "before").await.unwrap();
-    for place in 0..2 {
-        plant(&cluster.handle(place), FULL);
+    for node_index in 0..2 {
+        inject(&cluster.handle(node_index), FULL);
     }
     let mut number = 0;
-    for place in 0..3 {
+    for node_index in 0..3 {
         // The leader polls the other nodes periodically, so the rejection may take a while.
-        let end = std::time::Instant::now() + super::PATIENCE;
+        let end = std::time::Instant::now() + super::WAIT_TIMEOUT;
         loop {
             number += 1;
-            match write(&cluster.handle(place), &format!("org{number}")).await {
+            match write(&cluster.handle(node_index), &format!("org{number}")).await {
                 Err(ProposeError::NoSpace(reason)) => {
                     assert!(reason.contains("free"), "{reason}");
                     break;
@@ -63,8 +63,8 @@ async fn writes_are_rejected_until_a_quorum_has_space() {
         Command::DeleteOrganization(DeleteOrganization { org_id, expected_revision: None });
     let deleted = cluster.handle(2).propose(&Envelope::new(actor(), delete), TIMEOUT).await;
     assert!(!matches!(deleted.unwrap().outcome, Outcome::Refused(_)), "deletions are accepted");
-    for place in 0..2 {
-        plant(&cluster.handle(place), ROOMY);
+    for node_index in 0..2 {
+        inject(&cluster.handle(node_index), ROOMY);
     }
     wait("no alarm is left", || {
         let left: Vec<_> = cluster.running().iter().flat_map(super::codes).collect();

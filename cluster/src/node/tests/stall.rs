@@ -34,7 +34,8 @@ async fn leader_with_a_stalled_disk_steps_down_and_serves_again_after_recovery()
     alarms_are(&handle, &[]).await;
     cluster.wait_ready().await;
     cluster.wait_agreement().await;
-    let view = handle.read(at_least(through_other.applied_index), super::PATIENCE).await.unwrap();
+    let view =
+        handle.read(at_least(through_other.applied_index), super::WAIT_TIMEOUT).await.unwrap();
     assert!(has(&view, "before") && has(&view, "after"));
     write(&handle, "well").await.unwrap();
 }

@@ -23,7 +23,7 @@ pub(crate) struct Checks {
     total_bytes: AtomicU64,
     /// Overrides the measured space in tests.
     #[cfg(test)]
-    planted_space: std::sync::Mutex<Option<Space>>,
+    injected_space: std::sync::Mutex<Option<Space>>,
 }
 
 /// A node's alarms and the results of its disk, data and clock checks, for metrics and probes.
@@ -62,17 +62,17 @@ pub struct NodeHealth {
 impl Checks {
     /// Overrides the file system space that this node sees.
     #[cfg(test)]
-    pub(crate) fn plant_space(&self, space: Space) {
-        *self.planted_space.lock().unwrap() = Some(space);
+    pub(crate) fn inject_space(&self, space: Space) {
+        *self.injected_space.lock().unwrap() = Some(space);
     }
 
     #[cfg(test)]
-    pub(super) fn planted_space(&self) -> Option<Space> {
-        *self.planted_space.lock().unwrap()
+    pub(super) fn injected_space(&self) -> Option<Space> {
+        *self.injected_space.lock().unwrap()
     }
 
     #[cfg(not(test))]
-    pub(super) fn planted_space(&self) -> Option<Space> {
+    pub(super) fn injected_space(&self) -> Option<Space> {
         None
     }
 
@@ -86,7 +86,7 @@ impl Checks {
         NodeHealth {
             alarms: core.health.alarms(),
             syncs: core.store.syncs().times(),
-            sync_under_way: core.store.syncs().under_way(),
+            sync_under_way: core.store.syncs().in_flight(),
             space: Space {
                 free_bytes: count(&self.free_bytes),
                 total_bytes: count(&self.total_bytes),

@@ -28,25 +28,25 @@ const OFFSET_MS_CLEAR: u64 = 4_000;
 /// Interval between polling rounds.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before retrying if no quorum responded, or if the clock was stepped during a round.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Timeout for a voter's response. A reading is off by at most half this time.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The wall clock counts as stepped if its progress differs this much from the monotonic clock's.
 const STEP_MS: u64 = 1_000;
 
 /// Compares clocks until `shutdown`.
 pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
     loop {
-        let pause = if compare_clocks(core).await {
-            judge_clock(core);
+        let delay = if compare_clocks(core).await {
+            update_clock_alarm(core);
             INTERVAL
         } else {
-            RETRY_PAUSE
+            RETRY_DELAY
         };
         tokio::select! {
             () = shutdown.cancelled() => return,
             () = core.clocks.needed.notified() => {}
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(delay) => {}
         }
     }
 }
@@ -58,17 +58,18 @@ async fn compare_clocks(core: &Core) -> bool {
     let own = core.node_id().0;
     let begin = Reading { wall_ms: core.clocks.now_ms(), at: Instant::now() };
     let others = membership.nodes().filter(|(node, _)| **node != own && voters.contains(node));
-    let asked = others.map(|(node, member)| async move {
+    let queries = others.map(|(node, member)| async move {
         let peer = core.peers.peer(*node, &member.peer_address);
         let sent = Instant::now();
-        let answer = tokio::time::timeout(ANSWER_TIMEOUT, status::ask(&peer)).await.ok()?.ok()?;
+        let response =
+            tokio::time::timeout(RESPONSE_TIMEOUT, status::query(&peer)).await.ok()?.ok()?;
         // The voter read its clock during the call, so the call's midpoint is off by half a round
         // trip at most.
         let at = sent + sent.elapsed() / 2;
-        Some((*node, Reading { wall_ms: answer.clock_ms, at }))
+        Some((*node, Reading { wall_ms: response.clock_ms, at }))
     });
     let mut readings: BTreeMap<u64, Reading> =
-        join_all(asked).await.into_iter().flatten().collect();
+        join_all(queries).await.into_iter().flatten().collect();
     let now = Reading { wall_ms: core.clocks.now_ms(), at: Instant::now() };
     if now.wall_ms.abs_diff(begin.now_ms()) > STEP_MS {
         // Other nodes' clocks may have been stepped at the same moment, for example by a shared host.
@@ -78,22 +79,22 @@ async fn compare_clocks(core: &Core) -> bool {
     if voters.contains(&own) {
         readings.insert(own, now);
     }
-    core.clocks.take(voters.len(), &readings)
+    core.clocks.update(voters.len(), &readings)
 }
 
 /// Raises or clears the alarm. A leader with a wrong clock transfers leadership.
-fn judge_clock(core: &SharedCore) {
+fn update_clock_alarm(core: &SharedCore) {
     let offset_ms = core.clocks.offset_ms();
     let distance_ms = offset_ms.map_or(0, i64::unsigned_abs);
     if let Some(offset_ms) = offset_ms.filter(|_| distance_ms > OFFSET_MS_MAX) {
         core.health.raise(AlarmCode::ClockWrong, describe(offset_ms));
-        core.mind_campaigns();
+        core.update_election_eligibility();
         if core.leader() == Some(core.node_id()) {
             // Not awaited, because the next round may show that the clock is correct again.
             tokio::spawn(stop_leading(core.clone()));
         }
     } else if core.health.has(AlarmCode::ClockWrong) && distance_ms <= OFFSET_MS_CLEAR {
         core.health.clear(AlarmCode::ClockWrong);
-        core.mind_campaigns();
+        core.update_election_eligibility();
     }
 }

@@ -35,24 +35,24 @@ use crate::transport::peer_acks::PeerAcks;
 use crate::wire::stored::log_id_from_stored;
 
 /// How long startup waits for an unresponsive member.
-const SILENCE_MAX: Duration = Duration::from_secs(5);
+const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for one response.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between polling rounds at startup.
-const ROUND_PAUSE: Duration = Duration::from_millis(100);
+const ROUND_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between polling rounds after the disk is confirmed.
-const LATER_PAUSE: Duration = Duration::from_secs(10);
+const CONFIRMED_ROUND_INTERVAL: Duration = Duration::from_secs(10);
 /// How often new votes and acks from other nodes are persisted.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One member's response.
 enum ConfirmationResponse {
     /// No response; the member may be down.
-    Silence,
+    NoResponse,
     /// The member has recorded nothing that is missing from this node's disk.
-    Confirms,
+    Confirmed,
     /// The member has recorded a vote or ack that is missing from this node's disk.
-    Knows(PersistedAck),
+    Contradicts(PersistedAck),
 }
 
 /// Lists the unresponsive members that a node with a copied data directory is waiting for.
@@ -78,14 +78,14 @@ pub(crate) struct Confirmation<'a> {
 
 impl Confirmation<'_> {
     /// Polls the members until the disk is confirmed, and periodically after that.
-    pub(crate) async fn ask(&self, is_copy: bool) {
-        let begun = Instant::now();
+    pub(crate) async fn run(&self, is_copy: bool) {
+        let started = Instant::now();
         let mut confirmed_by = BTreeSet::new();
         loop {
             let (others, quorum) = self.others();
-            let asked: Vec<_> =
+            let pending: Vec<_> =
                 others.iter().filter(|(node, _)| !confirmed_by.contains(node)).collect();
-            if self.ask_all(&asked, &mut confirmed_by).await.is_err() {
+            if self.query_all(&pending, &mut confirmed_by).await.is_err() {
                 return;
             }
             let silent: Vec<&Member> = others
@@ -96,21 +96,24 @@ impl Confirmation<'_> {
             // Learners count too: a learner may have become a voter while this node was down, and this node learns
             // of the promotion only after its disk is confirmed.
             let is_enough = confirmed_by.len() + 1 >= quorum;
-            if silent.is_empty() || !is_copy && is_enough && begun.elapsed() >= SILENCE_MAX {
+            if silent.is_empty()
+                || !is_copy && is_enough && started.elapsed() >= UNRESPONSIVE_TIMEOUT
+            {
                 break;
             }
             if is_copy && is_enough {
-                self.readiness.waits_for(Some(describe(&silent)));
+                self.readiness.set_waiting_for(Some(describe(&silent)));
             }
-            tokio::time::sleep(ROUND_PAUSE).await;
+            tokio::time::sleep(ROUND_INTERVAL).await;
         }
-        self.readiness.waits_for(None);
+        self.readiness.set_waiting_for(None);
         self.core.disk.set(DiskConfirmation::Confirmed);
-        self.core.mind_campaigns();
+        self.core.update_election_eligibility();
         loop {
-            tokio::time::sleep(LATER_PAUSE).await;
+            tokio::time::sleep(CONFIRMED_ROUND_INTERVAL).await;
             let (others, _) = self.others();
-            if self.ask_all(&others.iter().collect::<Vec<_>>(), &mut confirmed_by).await.is_err() {
+            if self.query_all(&others.iter().collect::<Vec<_>>(), &mut confirmed_by).await.is_err()
+            {
                 return;
             }
         }
@@ -129,25 +132,25 @@ impl Confirmation<'_> {
 
     /// Queries the members for the votes and acks that they recorded from this node, and tracks which members
     /// confirm its disk.
-    async fn ask_all(
+    async fn query_all(
         &self,
         members: &[&(u64, Member)],
         confirmed_by: &mut BTreeSet<u64>,
     ) -> Result<(), RolledBack> {
-        let asked = members.iter().map(|(node, member)| async move {
-            let asking = self.what_was_promised(*node, member);
-            let answer = tokio::time::timeout(ANSWER_TIMEOUT, asking).await;
-            (*node, member, answer.unwrap_or(ConfirmationResponse::Silence))
+        let pending = members.iter().map(|(node, member)| async move {
+            let call = self.query_recorded_ack(*node, member);
+            let response = tokio::time::timeout(RESPONSE_TIMEOUT, call).await;
+            (*node, member, response.unwrap_or(ConfirmationResponse::NoResponse))
         });
-        for (node, member, answer) in join_all(asked).await {
-            match answer {
-                ConfirmationResponse::Silence => {}
-                ConfirmationResponse::Confirms => {
+        for (node, member, response) in join_all(pending).await {
+            match response {
+                ConfirmationResponse::NoResponse => {}
+                ConfirmationResponse::Confirmed => {
                     confirmed_by.insert(node);
                 }
-                ConfirmationResponse::Knows(promise) => {
+                ConfirmationResponse::Contradicts(ack) => {
                     self.core.disk.set(DiskConfirmation::SetBack);
-                    let what = self.set_back(&promise, member);
+                    let what = self.describe_rollback(&ack, member);
                     take_out_of_service(self.core, what).await;
                     return Err(RolledBack);
                 }
@@ -156,46 +159,46 @@ impl Confirmation<'_> {
         Ok(())
     }
 
-    async fn what_was_promised(&self, node: u64, member: &Member) -> ConfirmationResponse {
+    async fn query_recorded_ack(&self, node: u64, member: &Member) -> ConfirmationResponse {
         let peer = self.core.peers.peer(node, &member.peer_address);
-        let asking = async {
-            let question = peer.request(proto::PromisedRequest {})?;
-            peer.cluster()?.promised(question).await
+        let call = async {
+            let request = peer.request(proto::PromisedRequest {})?;
+            peer.cluster()?.promised(request).await
         };
-        let promise = match asking.await {
-            Ok(answer) => answer.into_inner().promise,
+        let ack = match call.await {
+            Ok(response) => response.into_inner().promise,
             // The member runs an older build that doesn't record votes and acks.
             Err(status) if status.code() == Code::Unimplemented => None,
             Err(status) => {
-                self.exit.note_removal(self.core, &status).await;
-                return ConfirmationResponse::Silence;
+                self.exit.handle_removal(self.core, &status).await;
+                return ConfirmationResponse::NoResponse;
             }
         };
-        let promise = promise.map(|promise| PersistedAck {
-            term: promise.term,
-            acknowledged: promise.acknowledged.as_ref().map(log_id_from_stored),
+        let ack = ack.map(|ack| PersistedAck {
+            term: ack.term,
+            acknowledged: ack.acknowledged.as_ref().map(log_id_from_stored),
         });
         // Local state is read after the response, so that it includes votes and acks sent in the meantime.
-        match promise {
-            Some(promise) if promise.is_forgotten(&self.core.store.promise()) => {
-                ConfirmationResponse::Knows(promise)
+        match ack {
+            Some(ack) if ack.is_lost_by(&self.core.store.persisted_ack()) => {
+                ConfirmationResponse::Contradicts(ack)
             }
-            _ => ConfirmationResponse::Confirms,
+            _ => ConfirmationResponse::Confirmed,
         }
     }
 
-    fn set_back(&self, promise: &PersistedAck, member: &Member) -> String {
-        let here = self.core.store.promise();
-        let entry = |promise: &PersistedAck| promise.acknowledged.map_or(0, |id| id.index);
+    fn describe_rollback(&self, ack: &PersistedAck, member: &Member) -> String {
+        let local = self.core.store.persisted_ack();
+        let entry = |ack: &PersistedAck| ack.acknowledged.map_or(0, |id| id.index);
         format!(
             "its disk was rolled back: {} at {} recorded that this node had log entry {} in term {}, but the \
              data directory ends with entry {} in term {}. It is an old copy, or the machine was restored",
             member.name,
             member.peer_address,
-            entry(promise),
-            promise.term,
-            entry(&here),
-            here.term
+            entry(ack),
+            ack.term,
+            entry(&local),
+            local.term
         )
     }
 }
@@ -203,7 +206,7 @@ impl Confirmation<'_> {
 /// Persists the other nodes' votes and acks until `shutdown`.
 pub(crate) async fn write(
     disk: &ConfirmedDisk,
-    promises: &PeerAcks,
+    peer_acks: &PeerAcks,
     file: PeerAcksFile,
     shutdown: CancellationToken,
 ) {
@@ -213,19 +216,19 @@ pub(crate) async fn write(
         return;
     }
     let file = Arc::new(file);
-    let mut new = Some(promises.all());
+    let mut new = Some(peer_acks.all());
     loop {
-        if let Some(promises) = new {
+        if let Some(peer_acks) = new {
             let file = file.clone();
-            let written = blocking(move || file.write(promises)).await;
+            let written = blocking(move || file.write(peer_acks)).await;
             if let Ok(Err(error)) = written {
                 // The log is on the same disk, and a log failure shuts the node down.
                 tracing::warn!(%error, "could not persist the other nodes' votes and acks");
             }
         }
-        let pause = tokio::time::sleep(WRITE_INTERVAL);
-        let ends = shutdown.run_until_cancelled(pause).await.is_none();
-        new = promises.take_new();
+        let delay = tokio::time::sleep(WRITE_INTERVAL);
+        let ends = shutdown.run_until_cancelled(delay).await.is_none();
+        new = peer_acks.take_new();
         if ends && new.is_none() {
             return;
         }

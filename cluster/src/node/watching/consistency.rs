@@ -24,7 +24,7 @@ use crate::node::core::SharedCore;
 use crate::transport::peers::Peer;
 
 /// Timeout for the other nodes' responses.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node's state hashes, by index.
 type Hashes = BTreeMap<u64, Hash32>;
@@ -64,17 +64,17 @@ async fn compare(core: &SharedCore, checks: &Checks, scrub: &ScrubTrigger) {
     let membership = core.raft.server_metrics().borrow_watched().membership_config.clone();
     let voters: Vec<u64> = membership.voter_ids().collect();
     let own_id = core.node_id().0;
-    let asked = membership.nodes().filter(|(node, _)| **node != own_id).map(|(node, member)| {
+    let queries = membership.nodes().filter(|(node, _)| **node != own_id).map(|(node, member)| {
         let peer = core.peers.peer(*node, &member.peer_address);
         async move {
-            let answer = tokio::time::timeout(ANSWER_TIMEOUT, ask(&peer)).await;
-            Some((*node, answer.ok()?.ok()?))
+            let response = tokio::time::timeout(RESPONSE_TIMEOUT, query_hashes(&peer)).await;
+            Some((*node, response.ok()?.ok()?))
         }
     });
-    let mut known: BTreeMap<u64, Hashes> = join_all(asked).await.into_iter().flatten().collect();
+    let mut known: BTreeMap<u64, Hashes> = join_all(queries).await.into_iter().flatten().collect();
     // The local hashes are read last, so that they extend as far as the other nodes' responses.
     known.insert(own_id, core.store.state_hashes().into_iter().collect());
-    match judge(own_id, &known, &voters) {
+    match evaluate(own_id, &known, &voters) {
         Verdict::Equal(index) => {
             if let Some(index) = index {
                 checks.comparisons.fetch_add(1, Ordering::Relaxed);
@@ -102,25 +102,25 @@ async fn compare(core: &SharedCore, checks: &Checks, scrub: &ScrubTrigger) {
 }
 
 /// Compares the hashes of node `own` with the other nodes' hashes at each common index.
-fn judge(own: u64, known: &BTreeMap<u64, Hashes>, voters: &[u64]) -> Verdict {
+fn evaluate(own: u64, known: &BTreeMap<u64, Hashes>, voters: &[u64]) -> Verdict {
     let quorum = voters.len() / 2 + 1;
-    let Some(mine) = known.get(&own) else { return Verdict::Equal(None) };
+    let Some(own_hashes) = known.get(&own) else { return Verdict::Equal(None) };
     let mut newest_equal = None;
     let mut undecided = None;
-    for (index, my_hash) in mine.iter().rev() {
-        let said: Vec<_> =
+    for (index, my_hash) in own_hashes.iter().rev() {
+        let reported: Vec<_> =
             known.iter().filter_map(|(node, hashes)| Some((*node, *hashes.get(index)?))).collect();
-        if said.len() < 2 {
+        if reported.len() < 2 {
             continue;
         }
-        if said.iter().all(|(_, hash)| hash == my_hash) {
+        if reported.iter().all(|(_, hash)| hash == my_hash) {
             newest_equal = newest_equal.or(Some(*index));
             continue;
         }
         let votes = |hash: &Hash32| {
-            said.iter().filter(|(node, other)| voters.contains(node) && other == hash).count()
+            reported.iter().filter(|(node, other)| voters.contains(node) && other == hash).count()
         };
-        match said.iter().map(|(_, hash)| hash).find(|hash| votes(hash) >= quorum) {
+        match reported.iter().map(|(_, hash)| hash).find(|hash| votes(hash) >= quorum) {
             // Another node has diverged, and will detect that in its own comparison.
             Some(majority) if majority == my_hash => newest_equal = newest_equal.or(Some(*index)),
             Some(majority) => {
@@ -135,19 +135,19 @@ fn judge(own: u64, known: &BTreeMap<u64, Hashes>, voters: &[u64]) -> Verdict {
     }
 }
 
-async fn ask(peer: &Peer) -> Result<Hashes, Status> {
+async fn query_hashes(peer: &Peer) -> Result<Hashes, Status> {
     let mut client = peer.cluster()?;
     let call = peer.request(proto::StateHashesRequest {})?;
-    let answer = client.state_hashes(call).await.map(Response::into_inner)?;
+    let response = client.state_hashes(call).await.map(Response::into_inner)?;
     let read = |known: proto::IndexedHash| {
         let hash = <[u8; 32]>::try_from(known.hash.as_ref()).ok()?;
         Some((known.index, Hash32(hash)))
     };
-    Ok(answer.hashes.into_iter().filter_map(read).collect())
+    Ok(response.hashes.into_iter().filter_map(read).collect())
 }
 
 /// Encodes this node's state hashes for another node.
-pub(crate) fn answer(hashes: Vec<(u64, Hash32)>) -> proto::StateHashesResponse {
+pub(crate) fn hashes_to_wire(hashes: Vec<(u64, Hash32)>) -> proto::StateHashesResponse {
     let write =
         |(index, hash): (u64, Hash32)| proto::IndexedHash { index, hash: hash.0.to_vec().into() };
     proto::StateHashesResponse { hashes: hashes.into_iter().map(write).collect() }
@@ -157,7 +157,7 @@ pub(crate) fn answer(hashes: Vec<(u64, Hash32)>) -> proto::StateHashesResponse {
 mod tests {
     use super::*;
 
-    fn said(rows: &[(u64, &[(u64, u8)])]) -> BTreeMap<u64, Hashes> {
+    fn reported(rows: &[(u64, &[(u64, u8)])]) -> BTreeMap<u64, Hashes> {
         let hashes = |row: &[(u64, u8)]| {
             row.iter().map(|(index, byte)| (*index, Hash32([*byte; 32]))).collect()
         };
@@ -166,30 +166,31 @@ mod tests {
 
     #[test]
     fn only_the_node_that_disagrees_with_the_majority_is_flagged() {
-        let known = said(&[(1, &[(10, 1), (20, 2)]), (2, &[(20, 9)]), (3, &[(20, 2), (30, 3)])]);
-        assert!(matches!(judge(2, &known, &[1, 2, 3]), Verdict::Wrong { index: 20, .. }));
-        assert_eq!(judge(1, &known, &[1, 2, 3]), Verdict::Equal(Some(20)));
-        assert_eq!(judge(3, &known, &[1, 2, 3]), Verdict::Equal(Some(20)));
+        let known =
+            reported(&[(1, &[(10, 1), (20, 2)]), (2, &[(20, 9)]), (3, &[(20, 2), (30, 3)])]);
+        assert!(matches!(evaluate(2, &known, &[1, 2, 3]), Verdict::Wrong { index: 20, .. }));
+        assert_eq!(evaluate(1, &known, &[1, 2, 3]), Verdict::Equal(Some(20)));
+        assert_eq!(evaluate(3, &known, &[1, 2, 3]), Verdict::Equal(Some(20)));
     }
 
     #[test]
     fn without_a_majority_every_node_reports_undecided() {
-        let known = said(&[(1, &[(20, 1)]), (2, &[(20, 9)])]);
+        let known = reported(&[(1, &[(20, 1)]), (2, &[(20, 9)])]);
         for node in [1, 2] {
-            assert_eq!(judge(node, &known, &[1, 2, 3]), Verdict::Undecided { index: 20 });
+            assert_eq!(evaluate(node, &known, &[1, 2, 3]), Verdict::Undecided { index: 20 });
         }
     }
 
     #[test]
     fn learners_are_checked_but_do_not_count_toward_a_majority() {
-        let known = said(&[(1, &[(20, 1)]), (4, &[(20, 9)]), (5, &[(20, 9)]), (2, &[(20, 1)])]);
-        assert!(matches!(judge(4, &known, &[1, 2, 3]), Verdict::Wrong { index: 20, .. }));
-        assert_eq!(judge(1, &known, &[1, 2, 3]), Verdict::Equal(Some(20)));
+        let known = reported(&[(1, &[(20, 1)]), (4, &[(20, 9)]), (5, &[(20, 9)]), (2, &[(20, 1)])]);
+        assert!(matches!(evaluate(4, &known, &[1, 2, 3]), Verdict::Wrong { index: 20, .. }));
+        assert_eq!(evaluate(1, &known, &[1, 2, 3]), Verdict::Equal(Some(20)));
     }
 
     #[test]
     fn indexes_reported_by_only_one_node_are_ignored() {
-        let known = said(&[(1, &[(10, 1)]), (2, &[(11, 2)]), (3, &[])]);
-        assert_eq!(judge(1, &known, &[1, 2, 3]), Verdict::Equal(None));
+        let known = reported(&[(1, &[(10, 1)]), (2, &[(11, 2)]), (3, &[])]);
+        assert_eq!(evaluate(1, &known, &[1, 2, 3]), Verdict::Equal(None));
     }
 }

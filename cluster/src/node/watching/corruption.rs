@@ -9,12 +9,12 @@ use crate::node::transfer::stop_leading;
 
 /// Takes the node out of service when a reader encounters corruption.
 pub(crate) async fn run(core: &SharedCore, shutdown: CancellationToken) {
-    let mut damage = core.store.damage();
-    let met = tokio::select! {
+    let mut corruption = core.store.corruption();
+    let detected = tokio::select! {
         () = shutdown.cancelled() => return,
-        met = damage.wait_for(Option::is_some) => met.ok().and_then(|met| met.clone()),
+        detected = corruption.wait_for(Option::is_some) => detected.ok().and_then(|detected| detected.clone()),
     };
-    if let Some(what) = met {
+    if let Some(what) = detected {
         take_out_of_service(core, what).await;
     }
 }
@@ -25,10 +25,10 @@ pub(super) async fn take_out_of_service(core: &SharedCore, what: String) {
     if core.health.has(AlarmCode::Damaged) {
         return;
     }
-    let what = core.store.with_repair(&what);
+    let what = core.store.with_repair_advice(&what);
     // Stop serving first, because marking the directory blocks on the disk.
     core.health.raise(AlarmCode::Damaged, what.clone());
-    core.mind_campaigns();
+    core.update_election_eligibility();
     tokio::spawn(stop_leading(core.clone()));
     let store = core.store.clone();
     let marked = blocking(move || store.take_out_of_service(&what)).await;

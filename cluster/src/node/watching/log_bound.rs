@@ -18,7 +18,7 @@ use crate::health::AlarmCode;
 use crate::node::core::Core;
 
 /// Interval between checks of the log's size.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of size samples. Above it, every other sample is dropped.
 const MARKS_MAX: usize = 4_096;
 
@@ -30,7 +30,7 @@ struct Sizes {
 }
 
 impl Sizes {
-    fn note(&mut self, last: u64, sum: u64) {
+    fn record(&mut self, last: u64, sum: u64) {
         // After a truncation, marks at or above `last` describe entries that are gone.
         while self.marks.back().is_some_and(|(index, _)| *index >= last) {
             self.marks.pop_back();
@@ -68,7 +68,7 @@ pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: 
     let mut sizes = Sizes::default();
     let mut begin_sum = 0;
     for (index, sum) in core.store.measure_log() {
-        sizes.note(index, sum);
+        sizes.record(index, sum);
         begin_sum = sum;
     }
     // Entries appended before the measurement finished may be counted twice, which only triggers a purge
@@ -76,18 +76,18 @@ pub(crate) async fn run(core: &Core, checks: &Checks, bytes_max: u64, shutdown: 
     loop {
         tokio::select! {
             () = shutdown.cancelled() => return,
-            () = tokio::time::sleep(LOOK_PAUSE) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
         let (first, last) = core.store.log_bounds();
-        sizes.note(last, begin_sum + core.store.counts().append_bytes);
+        sizes.record(last, begin_sum + core.store.counts().append_bytes);
         let bytes = sizes.bytes(first);
         checks.log_bytes.store(bytes, std::sync::atomic::Ordering::Relaxed);
         let short = core.health.has(AlarmCode::NoSpace);
         let allowance = if short { 0 } else { core.store.log_allowance() };
         let is_full = bytes_max > 0 && bytes > bytes_max + allowance;
-        core.store.note_log_is_full(is_full || short);
+        core.store.set_log_full(is_full || short);
         // The error can be ignored here, because the task that monitors storage exits the process.
-        core.store.note_committed().await.ok();
+        core.store.persist_committed().await.ok();
         if is_full
             && let Some(target) = sizes.purge_to(bytes_max / 2)
             && let Err(error) = shrink(core, first, target).await
@@ -127,14 +127,14 @@ mod tests {
     fn sizes_count_bytes_between_the_first_and_last_entry() {
         let mut sizes = Sizes::default();
         for (last, sum) in [(10, 100), (20, 300), (30, 600)] {
-            sizes.note(last, sum);
+            sizes.record(last, sum);
         }
         assert_eq!(sizes.bytes(1), 600);
         assert_eq!(sizes.bytes(11), 500);
         assert_eq!(sizes.bytes(25), 300);
         assert_eq!(sizes.purge_to(300), Some(20));
         assert_eq!(sizes.purge_to(50), Some(30));
-        sizes.note(15, 700);
+        sizes.record(15, 700);
         assert_eq!(sizes.purge_to(400), Some(15));
     }
 
@@ -142,7 +142,7 @@ mod tests {
     fn dropping_samples_keeps_the_sums_correct() {
         let mut sizes = Sizes::default();
         for index in 1..=10_000 {
-            sizes.note(index, index * 10);
+            sizes.record(index, index * 10);
         }
         assert!(sizes.marks.len() <= super::MARKS_MAX + 1);
         assert_eq!(sizes.marks.back(), Some(&(10_000, 100_000)));

@@ -37,7 +37,7 @@ pub(crate) async fn run(
     trigger: ScrubTrigger,
     shutdown: CancellationToken,
 ) {
-    let mut pause = match limits.scrub_interval.is_zero() {
+    let mut delay = match limits.scrub_interval.is_zero() {
         // Without an interval, only the trigger starts a pass.
         true => Duration::MAX,
         false => limits.scrub_interval.min(FIRST_PASS),
@@ -45,18 +45,18 @@ pub(crate) async fn run(
     loop {
         tokio::select! {
             () = shutdown.cancelled() => return,
-            () = sleep(pause) => {}
+            () = sleep(delay) => {}
             () = trigger.0.notified() => {}
         }
         pass(core, checks, limits.scrub_bytes_per_second, &shutdown).await;
         if !limits.scrub_interval.is_zero() {
-            pause = limits.scrub_interval;
+            delay = limits.scrub_interval;
         }
     }
 }
 
-async fn sleep(pause: Duration) {
-    match tokio::time::Instant::now().checked_add(pause) {
+async fn sleep(delay: Duration) {
+    match tokio::time::Instant::now().checked_add(delay) {
         Some(end) => tokio::time::sleep_until(end).await,
         None => std::future::pending().await,
     }
@@ -83,7 +83,7 @@ async fn pass(
             tracing::debug!(?done, "scrub completed; no corruption found");
         }
         Ok(Err(ScrubFailure::Stopped)) => {}
-        Ok(Err(ScrubFailure::Damaged(what))) => {
+        Ok(Err(ScrubFailure::Corrupt(what))) => {
             checks.scrub_failures.fetch_add(1, Ordering::Relaxed);
             take_out_of_service(core, what).await;
         }

@@ -28,11 +28,11 @@ use crate::status::{NodeStatus, Role};
 use crate::store::space::{SpaceLimits, measure};
 
 /// Interval between checks of the free space.
-const LOOK_PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The leader polls the other nodes' free space once every this many local checks.
-const LOOKS_PER_QUESTION: u32 = 4;
+const POLLS_PER_QUERY: u32 = 4;
 /// Timeout for the other nodes' responses. An unresponsive node isn't counted as low on space.
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long another voter may take to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -47,29 +47,29 @@ pub(crate) async fn run(
         return;
     }
     let root = core.store.directory().root().to_owned();
-    let mut looks: u32 = 0;
+    let mut polls: u32 = 0;
     loop {
-        look(core, checks, &root, &limits).await;
-        if looks.is_multiple_of(LOOKS_PER_QUESTION) || core.health.has(AlarmCode::NoSpace) {
-            ask_others(core).await;
+        check_local(core, checks, &root, &limits).await;
+        if polls.is_multiple_of(POLLS_PER_QUERY) || core.health.has(AlarmCode::NoSpace) {
+            check_voters(core).await;
         }
-        looks = looks.wrapping_add(1);
+        polls = polls.wrapping_add(1);
         tokio::select! {
             () = shutdown.cancelled() => return,
-            () = tokio::time::sleep(LOOK_PAUSE) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
     }
 }
 
 /// Measures the free space, raises or clears the alarm, and creates or deletes the ballast.
-async fn look(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits) {
+async fn check_local(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits) {
     // `statvfs` can hang on a stuck file system, so the call runs on a blocking thread.
     let (path, directory) = (root.to_owned(), core.store.directory().clone());
     let (bytes_min, percent, ballast) =
         (limits.free_bytes_min, limits.free_percent_min, limits.ballast_bytes_max);
-    let planted = checks.planted_space();
-    let looked = blocking(move || {
-        let space = planted.map_or_else(|| measure(&path), Ok)?;
+    let injected = checks.injected_space();
+    let measured = blocking(move || {
+        let space = injected.map_or_else(|| measure(&path), Ok)?;
         let limits = SpaceLimits::of(space.total_bytes, bytes_min, percent, ballast);
         let ballast = if space.free_bytes < limits.critical_bytes {
             directory.drop_ballast().map(|dropped| {
@@ -87,8 +87,8 @@ async fn look(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits)
         }
         std::io::Result::Ok((space, limits))
     });
-    let (space, limits) = match looked.await {
-        Ok(Ok(looked)) => looked,
+    let (space, limits) = match measured.await {
+        Ok(Ok(measured)) => measured,
         Ok(Err(error)) => {
             tracing::warn!(%error, "could not measure the free space of the data directory");
             return;
@@ -113,7 +113,7 @@ async fn look(core: &Core, checks: &Checks, root: &Path, limits: &StorageLimits)
 }
 
 /// On the leader, evaluates the free space of all voters' disks.
-async fn ask_others(core: &Core) {
+async fn check_voters(core: &Core) {
     if core.leader() != Some(core.node_id()) {
         core.health.clear(AlarmCode::QuorumNoSpace);
         return;
@@ -123,18 +123,18 @@ async fn ask_others(core: &Core) {
         let metrics = openraft::async_runtime::WatchReceiver::borrow_watched(&metrics);
         metrics.membership_config.voter_ids().collect()
     };
-    let mut members = status::members(core, QUESTION_TIMEOUT).await;
+    let mut members = status::members(core, QUERY_TIMEOUT).await;
     members.retain(|member| voters.contains(&member.node_id.0));
     match decide(core.node_id(), &members, voters.len()) {
         Decision::Nothing => core.health.clear(AlarmCode::QuorumNoSpace),
-        Decision::Refuse(short) => core.health.raise(
+        Decision::Reject(short) => core.health.raise(
             AlarmCode::QuorumNoSpace,
             format!(
                 "the disks of {short} of {} voters are nearly full; free some space on them",
                 voters.len()
             ),
         ),
-        Decision::HandOn(to) => {
+        Decision::Transfer(to) => {
             core.health.clear(AlarmCode::QuorumNoSpace);
             match transfer_leadership(core, Some(to), TRANSFER_TIMEOUT).await {
                 Ok(node) => {
@@ -151,9 +151,9 @@ async fn ask_others(core: &Core) {
 enum Decision {
     Nothing,
     /// This many voters are low on space, and the rest don't form a quorum.
-    Refuse(usize),
+    Reject(usize),
     /// The leader is low on space, and transfers leadership to this voter, which has free space.
-    HandOn(NodeId),
+    Transfer(NodeId),
 }
 
 fn decide(own: NodeId, voters: &[NodeStatus], voters_count: usize) -> Decision {
@@ -163,15 +163,15 @@ fn decide(own: NodeId, voters: &[NodeStatus], voters_count: usize) -> Decision {
     let short_count = voters.iter().filter(|voter| short(voter)).count();
     let quorum = voters_count / 2 + 1;
     if short_count > 0 && voters_count - short_count < quorum {
-        return Decision::Refuse(short_count);
+        return Decision::Reject(short_count);
     }
     let is_short = voters.iter().any(|voter| voter.node_id == own && short(voter));
     let roomy = voters.iter().filter(|voter| {
-        let well = voter.alarms.is_empty() && matches!(voter.role, Role::Follower);
-        voter.node_id != own && well
+        let healthy = voter.alarms.is_empty() && matches!(voter.role, Role::Follower);
+        voter.node_id != own && healthy
     });
     match roomy.max_by_key(|voter| voter.last_log_index) {
-        Some(voter) if is_short => Decision::HandOn(voter.node_id),
+        Some(voter) if is_short => Decision::Transfer(voter.node_id),
         _ => Decision::Nothing,
     }
 }
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn leader_low_on_space_transfers_to_the_most_up_to_date_voter() {
         let voters = [voter(1, 90, true), voter(2, 80, false), voter(3, 85, false)];
-        assert_eq!(decide(NodeId(1), &voters, 3), Decision::HandOn(NodeId(3)));
+        assert_eq!(decide(NodeId(1), &voters, 3), Decision::Transfer(NodeId(3)));
     }
 
     #[test]
@@ -220,8 +220,8 @@ mod tests {
     #[test]
     fn leader_rejects_writes_if_voters_with_space_are_not_a_quorum() {
         let voters = [voter(1, 90, false), voter(2, 80, true), voter(3, 85, true)];
-        assert_eq!(decide(NodeId(1), &voters, 3), Decision::Refuse(2));
-        assert_eq!(decide(NodeId(1), &[voter(1, 90, true)], 1), Decision::Refuse(1));
+        assert_eq!(decide(NodeId(1), &voters, 3), Decision::Reject(2));
+        assert_eq!(decide(NodeId(1), &[voter(1, 90, true)], 1), Decision::Reject(1));
         // An unresponsive node isn't counted as low on space.
         assert_eq!(decide(NodeId(1), &voters[..2], 3), Decision::Nothing);
     }

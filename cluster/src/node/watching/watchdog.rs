@@ -22,18 +22,18 @@ use crate::node::core::{Core, SharedCore};
 use crate::node::transfer::stop_leading;
 
 /// Number of times that the flusher is checked per stall limit.
-const LOOKS_PER_LIMIT: u32 = 8;
+const POLLS_PER_LIMIT: u32 = 8;
 /// Minimum interval between checks.
-const LOOK_PAUSE_MIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// How long all syncs must stay below the limit before the disk is considered healthy again.
 const RECOVERY: Duration = Duration::from_secs(1);
 
 /// Keeps `disk_stalled` raised while syncs take `limit` or longer, until `shutdown`.
 pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: CancellationToken) {
-    let pause = (limit / LOOKS_PER_LIMIT).max(LOOK_PAUSE_MIN);
+    let delay = (limit / POLLS_PER_LIMIT).max(POLL_INTERVAL_MIN);
     let mut last_slow: Option<Instant> = None;
     loop {
-        let slow = core.store.syncs().under_way().filter(|took| *took >= limit);
+        let slow = core.store.syncs().in_flight().filter(|took| *took >= limit);
         match (slow, last_slow) {
             (Some(took), before) => {
                 if before.is_none() {
@@ -43,8 +43,8 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
             }
             (None, Some(last)) if last.elapsed() >= RECOVERY => {
                 core.health.clear(AlarmCode::DiskStalled);
-                core.mind_campaigns();
-                if core.damaged().is_none() {
+                core.update_election_eligibility();
+                if core.corruption().is_none() {
                     core.raft.runtime_config().heartbeat(true);
                 }
                 last_slow = None;
@@ -53,7 +53,7 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
         }
         tokio::select! {
             () = shutdown.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(delay) => {}
         }
     }
 }
@@ -68,7 +68,7 @@ fn stalled(core: &SharedCore, took: Duration, limit: Duration) {
             limit.as_millis()
         ),
     );
-    core.mind_campaigns();
+    core.update_election_eligibility();
     // Not awaited, because the transfer may be slow and the disk may recover first.
     tokio::spawn(stop_leading(core.clone()));
 }
@@ -76,7 +76,7 @@ fn stalled(core: &SharedCore, took: Duration, limit: Duration) {
 /// Fails once a sync has hung for `stall_restart`, so that a supervisor restarts the process.
 pub(crate) fn check_liveness(core: &Core) -> Result<(), LivenessError> {
     let limit = core.timing.storage.stall_restart;
-    match core.store.syncs().under_way().filter(|took| !limit.is_zero() && *took >= limit) {
+    match core.store.syncs().in_flight().filter(|took| !limit.is_zero() && *took >= limit) {
         Some(elapsed) => Err(LivenessError::SyncStuck { elapsed, limit }),
         None => Ok(()),
     }

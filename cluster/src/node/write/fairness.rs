@@ -121,7 +121,7 @@ struct State {
 
 #[derive(Default)]
 struct Queue {
-    under_way: usize,
+    in_flight: usize,
     /// A canceled caller's closed sender stays here until its turn.
     waiting: VecDeque<oneshot::Sender<WritePermit>>,
     has_turn: bool,
@@ -135,8 +135,8 @@ pub(crate) struct WritePermit {
 
 impl Drop for WritePermit {
     fn drop(&mut self) {
-        if let Some((places, key)) = self.holder.take() {
-            places.release(&key);
+        if let Some((permits, key)) = self.holder.take() {
+            permits.release(&key);
         }
     }
 }
@@ -150,17 +150,17 @@ impl FairPermits {
     ///
     /// # Errors
     /// `OverShare` or `Overloaded`. The write had no effect.
-    pub(crate) async fn enter(
+    pub(crate) async fn acquire(
         &self,
         org: Key,
         deadline: Instant,
     ) -> Result<WritePermit, ProposeError> {
-        let turn = match self.ask(org)? {
-            PermitRequest::Place(place) => return Ok(place),
-            PermitRequest::Turn(turn) => turn,
+        let turn = match self.request_permit(org)? {
+            PermitRequest::Granted(permit) => return Ok(permit),
+            PermitRequest::Queued(turn) => turn,
         };
         match tokio::time::timeout_at(deadline, turn).await {
-            Ok(Ok(place)) => Ok(place),
+            Ok(Ok(permit)) => Ok(permit),
             _ => {
                 self.lock().counts.refused_full += 1;
                 Err(ProposeError::Overloaded)
@@ -174,7 +174,7 @@ impl FairPermits {
     }
 
     /// Counts a write that was rejected because of apply lag.
-    pub(crate) fn count_refused_lag(&self) {
+    pub(crate) fn count_lag_rejection(&self) {
         self.lock().counts.refused_lag += 1;
     }
 
@@ -190,19 +190,19 @@ impl FairPermits {
         }
     }
 
-    fn ask(&self, key: Key) -> Result<PermitRequest, ProposeError> {
+    fn request_permit(&self, key: Key) -> Result<PermitRequest, ProposeError> {
         let limits = self.0.limits;
         let mut state = self.lock();
         let State { counts, queues, turns } = &mut *state;
         let organizations = queues.len() + usize::from(!queues.contains_key(&key));
         let queue = queues.entry(key.clone()).or_default();
         if queue.waiting.is_empty()
-            && queue.under_way < self.share(organizations)
+            && queue.in_flight < self.share(organizations)
             && counts.under_way < limits.under_way_max as u64
         {
-            queue.under_way += 1;
+            queue.in_flight += 1;
             counts.under_way += 1;
-            return Ok(PermitRequest::Place(self.place(key)));
+            return Ok(PermitRequest::Granted(self.new_permit(key)));
         }
         let limit = limits.waiting_per_organization_max;
         if queue.waiting.len() >= limit {
@@ -224,10 +224,10 @@ impl FairPermits {
             turns.push_back(key);
         }
         self.fill(&mut state);
-        Ok(PermitRequest::Turn(turn))
+        Ok(PermitRequest::Queued(turn))
     }
 
-    fn place(&self, key: Key) -> WritePermit {
+    fn new_permit(&self, key: Key) -> WritePermit {
         WritePermit { holder: Some((self.clone(), key)) }
     }
 
@@ -235,7 +235,7 @@ impl FairPermits {
         let mut state = self.lock();
         state.counts.under_way -= 1;
         if let Some(queue) = state.queues.get_mut(key) {
-            queue.under_way -= 1;
+            queue.in_flight -= 1;
             if !queue.waiting.is_empty() && !queue.has_turn {
                 queue.has_turn = true;
                 state.turns.push_back(key.clone());
@@ -260,21 +260,21 @@ impl FairPermits {
         let share = self.share(queues.len());
         let Some(queue) = queues.get_mut(&key) else { return };
         queue.has_turn = false;
-        if queue.under_way >= share {
+        if queue.in_flight >= share {
             return;
         }
         while let Some(sender) = queue.waiting.pop_front() {
             counts.waiting -= 1;
-            if let Err(mut undelivered) = sender.send(self.place(key.clone())) {
+            if let Err(mut undelivered) = sender.send(self.new_permit(key.clone())) {
                 // The caller was canceled. Dropping the permit would take the lock again.
                 undelivered.holder = None;
                 continue;
             }
-            queue.under_way += 1;
+            queue.in_flight += 1;
             counts.under_way += 1;
             break;
         }
-        if !queue.waiting.is_empty() && queue.under_way < share {
+        if !queue.waiting.is_empty() && queue.in_flight < share {
             queue.has_turn = true;
             turns.push_back(key);
         } else {
@@ -284,13 +284,13 @@ impl FairPermits {
 }
 
 enum PermitRequest {
-    Place(WritePermit),
-    Turn(oneshot::Receiver<WritePermit>),
+    Granted(WritePermit),
+    Queued(oneshot::Receiver<WritePermit>),
 }
 
 fn forget_idle(queues: &mut HashMap<Key, Queue>, key: Key) {
     if let Entry::Occupied(entry) = queues.entry(key)
-        && entry.get().under_way == 0
+        && entry.get().in_flight == 0
         && entry.get().waiting.is_empty()
     {
         entry.remove();
@@ -317,86 +317,89 @@ mod tests {
     }
 
     /// Requests a permit, and queues if none is free.
-    fn ask(places: &FairPermits, name: &str) -> Result<PermitRequest, ProposeError> {
-        places.ask(org(name))
+    fn request_permit(permits: &FairPermits, name: &str) -> Result<PermitRequest, ProposeError> {
+        permits.request_permit(org(name))
     }
 
-    fn given(places: &FairPermits, name: &str) -> WritePermit {
-        match ask(places, name) {
-            Ok(PermitRequest::Place(place)) => place,
-            Ok(PermitRequest::Turn(_)) => panic!("{name} has to wait"),
+    fn given(permits: &FairPermits, name: &str) -> WritePermit {
+        match request_permit(permits, name) {
+            Ok(PermitRequest::Granted(permit)) => permit,
+            Ok(PermitRequest::Queued(_)) => panic!("{name} has to wait"),
             Err(error) => panic!("{error}"),
         }
     }
 
-    fn waiting(places: &FairPermits, name: &str) -> oneshot::Receiver<WritePermit> {
-        match ask(places, name) {
-            Ok(PermitRequest::Turn(turn)) => turn,
-            Ok(PermitRequest::Place(_)) => panic!("{name} got a permit immediately"),
+    fn waiting(permits: &FairPermits, name: &str) -> oneshot::Receiver<WritePermit> {
+        match request_permit(permits, name) {
+            Ok(PermitRequest::Queued(turn)) => turn,
+            Ok(PermitRequest::Granted(_)) => panic!("{name} got a permit immediately"),
             Err(error) => panic!("{error}"),
         }
     }
 
     #[test]
     fn burst_from_one_organization_leaves_permits_for_the_others() {
-        let places = FairPermits::new(limits());
-        let b = given(&places, "b");
-        let flood: Vec<_> = (0..6).map(|_| given(&places, "a")).collect();
-        let queued: Vec<_> = (0..20).map(|_| waiting(&places, "a")).collect();
-        assert!(matches!(ask(&places, "a"), Err(ProposeError::OverShare { limit: 20 })));
-        let _c = given(&places, "c");
-        assert_eq!(places.counts().under_way, 8);
-        assert_eq!(places.counts().waiting, 20);
-        assert_eq!(places.counts().refused_share, 1);
+        let permits = FairPermits::new(limits());
+        let b = given(&permits, "b");
+        let flood: Vec<_> = (0..6).map(|_| given(&permits, "a")).collect();
+        let queued: Vec<_> = (0..20).map(|_| waiting(&permits, "a")).collect();
+        assert!(matches!(
+            request_permit(&permits, "a"),
+            Err(ProposeError::OverShare { limit: 20 })
+        ));
+        let _c = given(&permits, "c");
+        assert_eq!(permits.counts().under_way, 8);
+        assert_eq!(permits.counts().waiting, 20);
+        assert_eq!(permits.counts().refused_share, 1);
         drop((flood, queued, b));
     }
 
     #[test]
     fn as_many_organizations_as_permits_never_wait() {
-        let places = FairPermits::new(WriteLimits::default());
+        let permits = FairPermits::new(WriteLimits::default());
         for _ in 0..100 {
-            let held: Vec<_> = (0..256).map(|n| given(&places, &format!("org-{n}"))).collect();
-            assert_eq!(places.counts().under_way, held.len() as u64);
+            let held: Vec<_> = (0..256).map(|n| given(&permits, &format!("org-{n}"))).collect();
+            assert_eq!(permits.counts().under_way, held.len() as u64);
         }
-        assert_eq!(places.counts(), WriteCounts::default());
+        assert_eq!(permits.counts(), WriteCounts::default());
     }
 
     #[test]
     fn sole_writer_holds_all_permits_and_a_new_writer_gets_the_next_one() {
-        let places = FairPermits::new(limits());
-        let mut flood: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
-        let mut queued: Vec<_> = (0..5).map(|_| waiting(&places, "a")).collect();
-        let mut newcomer = waiting(&places, "b");
+        let permits = FairPermits::new(limits());
+        let mut flood: Vec<_> = (0..8).map(|_| given(&permits, "a")).collect();
+        let mut queued: Vec<_> = (0..5).map(|_| waiting(&permits, "a")).collect();
+        let mut new_writer = waiting(&permits, "b");
         drop(flood.pop());
-        let newcomer = newcomer.try_recv().expect("the first free permit");
+        let new_writer = new_writer.try_recv().expect("the first free permit");
         drop(flood.pop());
         assert!(queued.iter_mut().all(|turn| turn.try_recv().is_err()), "above its share");
-        drop(newcomer);
+        drop(new_writer);
         // The flooding organization is the only writer again, and gets all free permits when its next write
         // completes.
         drop(flood.pop());
         let served = queued.iter_mut().filter_map(|turn| turn.try_recv().ok()).collect::<Vec<_>>();
-        assert_eq!((served.len(), places.counts().under_way), (3, 8));
+        assert_eq!((served.len(), permits.counts().under_way), (3, 8));
     }
 
     #[test]
     fn organizations_take_turns_regardless_of_wait_time() {
-        let places = FairPermits::new(limits());
-        let mut held = vec![given(&places, "x"), given(&places, "y")];
-        held.splice(0..0, (0..6).map(|_| given(&places, "a")));
-        let mut a: VecDeque<_> = (0..10).map(|_| waiting(&places, "a")).collect();
-        let mut b: VecDeque<_> = (0..3).map(|_| waiting(&places, "b")).collect();
-        let mut c: VecDeque<_> = (0..1).map(|_| waiting(&places, "c")).collect();
+        let permits = FairPermits::new(limits());
+        let mut held = vec![given(&permits, "x"), given(&permits, "y")];
+        held.splice(0..0, (0..6).map(|_| given(&permits, "a")));
+        let mut a: VecDeque<_> = (0..10).map(|_| waiting(&permits, "a")).collect();
+        let mut b: VecDeque<_> = (0..3).map(|_| waiting(&permits, "b")).collect();
+        let mut c: VecDeque<_> = (0..1).map(|_| waiting(&permits, "c")).collect();
         let mut order = String::new();
         // The permits of `a` are released first, so that its share never limits it.
-        for place in held {
-            drop(place);
+        for permit in held {
+            drop(permit);
             for (name, queue) in [('a', &mut a), ('b', &mut b), ('c', &mut c)] {
-                if let Some(place) = queue.front_mut().and_then(|turn| turn.try_recv().ok()) {
+                if let Some(permit) = queue.front_mut().and_then(|turn| turn.try_recv().ok()) {
                     order.push(name);
                     queue.pop_front();
                     // Keep the write in flight.
-                    std::mem::forget(place);
+                    std::mem::forget(permit);
                 }
             }
         }
@@ -405,37 +408,37 @@ mod tests {
 
     #[test]
     fn canceled_caller_neither_delays_the_next_nor_leaks_a_permit() {
-        let places = FairPermits::new(limits());
-        let mut held: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
-        let gone: Vec<_> = (0..5).map(|_| waiting(&places, "a")).collect();
-        let mut last = waiting(&places, "a");
-        drop(gone);
+        let permits = FairPermits::new(limits());
+        let mut held: Vec<_> = (0..8).map(|_| given(&permits, "a")).collect();
+        let canceled: Vec<_> = (0..5).map(|_| waiting(&permits, "a")).collect();
+        let mut last = waiting(&permits, "a");
+        drop(canceled);
         drop(held.pop());
         let got = last.try_recv().expect("the first remaining waiter gets the permit");
         // A permit that was granted but never received is released automatically.
-        let untaken = waiting(&places, "a");
+        let unclaimed = waiting(&permits, "a");
         drop(held.pop());
-        drop(untaken);
+        drop(unclaimed);
         drop((got, held));
-        assert_eq!(places.counts(), WriteCounts::default());
-        assert!(places.lock().queues.is_empty(), "no state is kept for canceled callers");
+        assert_eq!(permits.counts(), WriteCounts::default());
+        assert!(permits.lock().queues.is_empty(), "no state is kept for canceled callers");
     }
 
     #[test]
     fn random_work_never_exceeds_a_bound_and_always_drains() {
         let seed = getrandom::u64().unwrap();
         let mut random = fastrand::Rng::with_seed(seed);
-        let places = FairPermits::new(limits());
+        let permits = FairPermits::new(limits());
         let (mut held, mut turns) = (Vec::new(), Vec::new());
         for _ in 0..20_000 {
             let before: HashMap<Key, usize> = {
-                let state = places.lock();
-                state.queues.iter().map(|(key, queue)| (key.clone(), queue.under_way)).collect()
+                let state = permits.lock();
+                state.queues.iter().map(|(key, queue)| (key.clone(), queue.in_flight)).collect()
             };
             match random.u8(..3) {
-                0 => match ask(&places, ["a", "b", "c", "d"][random.usize(..4)]) {
-                    Ok(PermitRequest::Place(place)) => held.push(place),
-                    Ok(PermitRequest::Turn(turn)) => turns.push(turn),
+                0 => match request_permit(&permits, ["a", "b", "c", "d"][random.usize(..4)]) {
+                    Ok(PermitRequest::Granted(permit)) => held.push(permit),
+                    Ok(PermitRequest::Queued(turn)) => turns.push(turn),
                     Err(_) => {}
                 },
                 1 if !held.is_empty() => drop(held.swap_remove(random.usize(..held.len()))),
@@ -443,7 +446,7 @@ mod tests {
                     let mut turn: oneshot::Receiver<WritePermit> =
                         turns.swap_remove(random.usize(..turns.len()));
                     match turn.try_recv() {
-                        Ok(place) => held.push(place),
+                        Ok(permit) => held.push(permit),
                         // Occasionally cancels; otherwise keeps waiting.
                         Err(_) if random.u8(..4) == 0 => drop(turn),
                         Err(_) => turns.push(turn),
@@ -451,13 +454,13 @@ mod tests {
                 }
                 _ => {}
             }
-            let counts = places.counts();
+            let counts = permits.counts();
             assert!(counts.under_way <= 8 && counts.waiting <= 50, "seed {seed}: {counts:?}");
-            let state = places.lock();
+            let state = permits.lock();
             let several = state.queues.len() > 1;
             for (key, queue) in &state.queues {
-                let grew = queue.under_way > before.get(key).copied().unwrap_or(0);
-                let over = queue.under_way > 6;
+                let grew = queue.in_flight > before.get(key).copied().unwrap_or(0);
+                let over = queue.in_flight > 6;
                 assert!(
                     !(several && grew && over),
                     "seed {seed}: {key:?} took more than its share"
@@ -468,18 +471,18 @@ mod tests {
         }
         drop(turns);
         drop(held);
-        let counts = places.counts();
+        let counts = permits.counts();
         assert_eq!((counts.under_way, counts.waiting), (0, 0));
-        assert!(places.lock().queues.is_empty());
+        assert!(permits.lock().queues.is_empty());
     }
 
     #[tokio::test(start_paused = true)]
     async fn write_that_waits_too_long_is_rejected_and_frees_its_turn() {
-        let places = FairPermits::new(limits());
-        let _held: Vec<_> = (0..8).map(|_| given(&places, "a")).collect();
+        let permits = FairPermits::new(limits());
+        let _held: Vec<_> = (0..8).map(|_| given(&permits, "a")).collect();
         let deadline = Instant::now() + Duration::from_secs(1);
-        let refused = places.enter(org("a"), deadline).await;
-        assert!(matches!(refused, Err(ProposeError::Overloaded)));
-        assert_eq!(places.counts().refused_full, 1);
+        let result = permits.acquire(org("a"), deadline).await;
+        assert!(matches!(result, Err(ProposeError::Overloaded)));
+        assert_eq!(permits.counts().refused_full, 1);
     }
 }

@@ -27,7 +27,7 @@ use crate::transport::peers::Peer;
 /// Maximum number of commands waiting for a stream to open. `propose` holds a permit for each.
 const QUEUE_MAX: usize = 8_192;
 /// Maximum number of in-flight commands per stream. Further commands are rejected with no effect.
-const UNANSWERED_MAX: usize = 16_384;
+const IN_FLIGHT_MAX: usize = 16_384;
 /// Number of encoded messages buffered between the forwarder and its connection.
 const SEND_BUFFER: usize = 256;
 /// The error code for a rejection caused by low disk space.
@@ -40,7 +40,7 @@ const SILENCE_MAX: Duration = Duration::from_millis(500);
 struct Forwarded {
     envelope: Bytes,
     deadline: Instant,
-    answer: oneshot::Sender<Attempt>,
+    responder: oneshot::Sender<Attempt>,
 }
 
 /// Sends commands to the leader.
@@ -69,10 +69,10 @@ impl Forwarder {
         envelope: Bytes,
         deadline: Instant,
     ) -> Attempt {
-        let (answer, result) = oneshot::channel();
-        let command = Forwarded { envelope, deadline, answer };
+        let (responder, result) = oneshot::channel();
+        let command = Forwarded { envelope, deadline, responder };
         if self.queue(leader).try_send(command).is_err() {
-            return Attempt::Nothing("the queue to the leader is full".to_owned());
+            return Attempt::Unavailable("the queue to the leader is full".to_owned());
         }
         match tokio::time::timeout_at(deadline, result).await {
             Ok(Ok(attempt)) => attempt,
@@ -123,37 +123,37 @@ async fn run(
         () = shutdown.cancelled() => return,
         opened = open(&peer, outgoing) => opened,
     };
-    let mut unanswered = HashMap::new();
-    let heard = Mutex::new(Instant::now());
+    let mut in_flight = HashMap::new();
+    let last_response = Mutex::new(Instant::now());
     let end = match opened {
-        Ok(answers) => tokio::select! {
+        Ok(responses) => tokio::select! {
             () = shutdown.cancelled() => return,
-            end = pump(&mut waiting, &requests, answers, &mut unanswered, &heard) => end,
-            () = replaced(&raft, peer.node_id(), &heard) => {
+            end = pump(&mut waiting, &requests, responses, &mut in_flight, &last_response) => end,
+            () = replaced(&raft, peer.node_id(), &last_response) => {
                 "the leader has changed, and the old leader is not responding".to_owned().into()
             }
         },
         Err(status) => End { reason: describe(&peer, &status), last_read: 0 },
     };
     let End { reason, last_read } = end;
-    for (number, answer) in unanswered {
+    for (number, responder) in in_flight {
         let attempt = if number > last_read {
-            Attempt::Nothing(reason.clone())
+            Attempt::Unavailable(reason.clone())
         } else {
             Attempt::Unknown(reason.clone())
         };
-        answer.send(attempt).ok();
+        responder.send(attempt).ok();
     }
     // Commands that are still queued were never sent, so a retry is safe.
     waiting.close();
     while let Some(command) = waiting.recv().await {
-        command.answer.send(Attempt::Nothing(reason.clone())).ok();
+        command.responder.send(Attempt::Unavailable(reason.clone())).ok();
     }
 }
 
 /// Resolves when a node other than `node_id` is the leader, and `node_id` has then been silent for
 /// [`SILENCE_MAX`].
-async fn replaced(raft: &Raft, node_id: u64, heard: &Mutex<Instant>) {
+async fn replaced(raft: &Raft, node_id: u64, last_response: &Mutex<Instant>) {
     let mut metrics = raft.server_metrics();
     while metrics.borrow_and_update().current_leader.is_none_or(|leader| leader == node_id) {
         if metrics.changed().await.is_err() {
@@ -163,8 +163,8 @@ async fn replaced(raft: &Raft, node_id: u64, heard: &Mutex<Instant>) {
     }
     let known = Instant::now();
     loop {
-        let heard = *heard.lock().unwrap_or_else(PoisonError::into_inner);
-        let give_up_at = heard.max(known) + SILENCE_MAX;
+        let last_response = *last_response.lock().unwrap_or_else(PoisonError::into_inner);
+        let give_up_at = last_response.max(known) + SILENCE_MAX;
         if Instant::now() >= give_up_at {
             return;
         }
@@ -179,7 +179,7 @@ async fn open(
     let mut client = peer.cluster()?;
     let call = peer.request(ReceiverStream::new(outgoing))?;
     match tokio::time::timeout(OPEN_TIMEOUT, client.propose(call)).await {
-        Ok(answers) => answers.map(tonic::Response::into_inner),
+        Ok(responses) => responses.map(tonic::Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded(format!("no stream within {OPEN_TIMEOUT:?}"))),
     }
 }
@@ -188,50 +188,50 @@ async fn open(
 async fn pump(
     waiting: &mut mpsc::Receiver<Forwarded>,
     requests: &mpsc::Sender<proto::ProposeRequest>,
-    mut answers: Streaming<proto::ProposeResponse>,
-    unanswered: &mut HashMap<u64, oneshot::Sender<Attempt>>,
-    heard: &Mutex<Instant>,
+    mut responses: Streaming<proto::ProposeResponse>,
+    in_flight: &mut HashMap<u64, oneshot::Sender<Attempt>>,
+    last_response: &Mutex<Instant>,
 ) -> End {
     let mut next_number = 0;
     let mut open = true;
     loop {
         tokio::select! {
-            answer = answers.next() => match answer {
-                Some(Ok(answer)) if answer.closing => {
+            response = responses.next() => match response {
+                Some(Ok(response)) if response.closing => {
                     let reason = "the target node is stopping".to_owned();
-                    return End { reason, last_read: answer.number };
+                    return End { reason, last_read: response.number };
                 }
-                Some(Ok(answer)) => {
-                    *heard.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+                Some(Ok(response)) => {
+                    *last_response.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
                     // A keepalive has number 0, which matches no command.
-                    if let Some(caller) = unanswered.remove(&answer.number) {
-                        caller.send(attempt(answer)).ok();
+                    if let Some(caller) = in_flight.remove(&response.number) {
+                        caller.send(attempt(response)).ok();
                     }
                 }
                 Some(Err(status)) => return format!("the stream to the leader ended: {status}").into(),
                 None => return "the leader closed the stream".to_owned().into(),
             },
             next = next_to_send(waiting, requests), if open => {
-                let Some((room, command)) = next else {
+                let Some((permit, command)) = next else {
                     open = false;
                     continue;
                 };
-                if unanswered.len() >= UNANSWERED_MAX {
-                    let full = Attempt::Nothing("too many commands are in flight".to_owned());
-                    command.answer.send(full).ok();
+                if in_flight.len() >= IN_FLIGHT_MAX {
+                    let full = Attempt::Unavailable("too many commands are in flight".to_owned());
+                    command.responder.send(full).ok();
                     continue;
                 }
                 next_number += 1;
-                room.send(proto::ProposeRequest {
+                permit.send(proto::ProposeRequest {
                     envelope: command.envelope,
                     timeout_ms: remaining_ms(command.deadline),
                     number: next_number,
                 });
-                unanswered.insert(next_number, command.answer);
+                in_flight.insert(next_number, command.responder);
             }
             else => return "the stream is no longer used".to_owned().into(),
         }
-        if !open && unanswered.is_empty() {
+        if !open && in_flight.is_empty() {
             return "the stream is no longer used".to_owned().into();
         }
     }
@@ -244,9 +244,9 @@ async fn next_to_send<'r>(
     waiting: &mut mpsc::Receiver<Forwarded>,
     requests: &'r mpsc::Sender<proto::ProposeRequest>,
 ) -> Option<(mpsc::Permit<'r, proto::ProposeRequest>, Forwarded)> {
-    let room = requests.reserve().await.ok()?;
+    let permit = requests.reserve().await.ok()?;
     let command = waiting.recv().await?;
-    Some((room, command))
+    Some((permit, command))
 }
 
 fn attempt(response: proto::ProposeResponse) -> Attempt {
@@ -266,14 +266,14 @@ fn attempt(response: proto::ProposeResponse) -> Attempt {
             Attempt::NotLeader((other.leader != 0).then_some(other.leader))
         }
         Some(Wire::Unavailable(reason)) if response.code == NO_SPACE => Attempt::NoSpace(reason),
-        Some(Wire::Unavailable(reason)) => Attempt::Nothing(reason),
+        Some(Wire::Unavailable(reason)) => Attempt::Unavailable(reason),
         Some(Wire::Unknown(reason)) => Attempt::Unknown(reason),
         None => Attempt::Unknown("the leader's response is empty".to_owned()),
     }
 }
 
 /// Encodes the result of a forwarded command.
-pub(crate) fn answer(number: u64, attempt: Attempt) -> proto::ProposeResponse {
+pub(crate) fn attempt_to_wire(number: u64, attempt: Attempt) -> proto::ProposeResponse {
     use proto::propose_response::Result as Wire;
     let code = if matches!(attempt, Attempt::NoSpace(_)) { NO_SPACE } else { "" };
     let result = match attempt {
@@ -285,14 +285,14 @@ pub(crate) fn answer(number: u64, attempt: Attempt) -> proto::ProposeResponse {
         Attempt::NotLeader(leader) => {
             Wire::NotLeader(proto::NotLeader { leader: leader.unwrap_or_default() })
         }
-        Attempt::NoSpace(reason) | Attempt::Nothing(reason) => Wire::Unavailable(reason),
+        Attempt::NoSpace(reason) | Attempt::Unavailable(reason) => Wire::Unavailable(reason),
         Attempt::Unknown(reason) => Wire::Unknown(reason),
     };
     proto::ProposeResponse { number, code: code.to_owned(), closing: false, result: Some(result) }
 }
 
 /// Returns a keepalive, which indicates that this node is still working on the commands that it has read.
-pub(crate) fn sign_of_life() -> proto::ProposeResponse {
+pub(crate) fn keepalive() -> proto::ProposeResponse {
     proto::ProposeResponse::default()
 }
 

@@ -46,7 +46,7 @@ pub(crate) enum Attempt {
     /// No effect: disks are nearly full.
     NoSpace(String),
     /// No effect, for another reason.
-    Nothing(String),
+    Unavailable(String),
     /// The command may have been committed.
     Unknown(String),
 }
@@ -63,7 +63,7 @@ impl Waiting {
     ///
     /// # Errors
     /// Raft has shut down. The responder is dropped, which notifies the caller.
-    async fn hand_over(self, raft: &Raft, time_ms: u64) -> Result<(), RaftStopped> {
+    async fn submit(self, raft: &Raft, time_ms: u64) -> Result<(), RaftStopped> {
         let data = LogCommand { time_ms, envelope: self.envelope };
         let mut write = raft.write(data).responder(self.responder);
         if let Some(leader) = self.leader {
@@ -73,10 +73,10 @@ impl Waiting {
     }
 
     /// Rejects a command without submitting it to Raft, so it has no effect. The caller supplies the reason.
-    fn refuse(self) {
-        let refusal =
+    fn reject(self) {
+        let rejection =
             ForwardToLeader { reason: ForwardReason::LeaseExpired, ..ForwardToLeader::empty() };
-        self.responder.on_complete(Err(ClientWriteError::ForwardToLeader(refusal)));
+        self.responder.on_complete(Err(ClientWriteError::ForwardToLeader(rejection)));
     }
 }
 
@@ -113,15 +113,15 @@ impl ProposalLane {
             return attempt;
         }
         let give_up_at = deadline.min(Instant::now() + QUORUM_WAIT_MAX);
-        let mut answers = self.raft.data_metrics();
+        let mut metrics = self.raft.data_metrics();
         loop {
-            let heard = answers.borrow_and_update().last_quorum_acked;
+            let last_ack = metrics.borrow_and_update().last_quorum_acked;
             if let Ok(attempt) = self.attempt(envelope.clone(), leader, deadline).await {
                 return attempt;
             }
-            let answered = answers.wait_until(|answers| answers.last_quorum_acked != heard);
-            if !matches!(tokio::time::timeout_at(give_up_at, answered).await, Ok(Ok(_))) {
-                return Attempt::Nothing("this leader has no contact with a quorum".to_owned());
+            let acked = metrics.wait_until(|metrics| metrics.last_quorum_acked != last_ack);
+            if !matches!(tokio::time::timeout_at(give_up_at, acked).await, Ok(Ok(_))) {
+                return Attempt::Unavailable("this leader has no contact with a quorum".to_owned());
             }
         }
     }
@@ -132,18 +132,18 @@ impl ProposalLane {
         leader: Option<CommittedLeaderIdOf<TypeConfig>>,
         deadline: Instant,
     ) -> Result<Attempt, NoQuorum> {
-        let (responder, answer) = ProgressResponder::complete_only();
+        let (responder, result) = ProgressResponder::complete_only();
         let command = Waiting { envelope, leader, responder };
         if self.commands.try_send(command).is_err() {
             let full = "this node's proposal lane is full or closed".to_owned();
-            return Ok(Attempt::Nothing(full));
+            return Ok(Attempt::Unavailable(full));
         }
-        let answer = tokio::time::timeout_at(deadline, answer).await;
-        Ok(match answer {
+        let result = tokio::time::timeout_at(deadline, result).await;
+        Ok(match result {
             Ok(Ok(result)) => match decided(result) {
                 Ok(attempt) => attempt,
                 // The lane returns the same error when the clock is too far off to timestamp commands.
-                Err(NoQuorum) => Attempt::Nothing(self.clocks.problem().ok_or(NoQuorum)?),
+                Err(NoQuorum) => Attempt::Unavailable(self.clocks.problem().ok_or(NoQuorum)?),
             },
             Ok(Err(_)) => Attempt::Unknown("consensus stopped before it responded".to_owned()),
             Err(_) => Attempt::Unknown("timed out after proposing".to_owned()),
@@ -155,12 +155,12 @@ async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>, clocks: Arc<Clock
     let mut batch = Vec::with_capacity(STAMP_BATCH);
     while waiting.recv_many(&mut batch, STAMP_BATCH).await > 0 {
         let Ok(time_ms) = clocks.stamp().await else {
-            batch.drain(..).for_each(Waiting::refuse);
+            batch.drain(..).for_each(Waiting::reject);
             continue;
         };
         // Commands that reach consensus together share one write, one sync and one message.
         for command in batch.drain(..) {
-            if command.hand_over(&raft, time_ms).await.is_err() {
+            if command.submit(&raft, time_ms).await.is_err() {
                 return;
             }
         }
@@ -178,7 +178,7 @@ fn decided(result: ClientWriteResult<TypeConfig>) -> Result<Attempt, NoQuorum> {
                 None => Attempt::Unknown("the command was applied without a result".to_owned()),
             }
         }
-        Err(ClientWriteError::ForwardToLeader(forward)) => refused(&forward)?,
+        Err(ClientWriteError::ForwardToLeader(forward)) => not_appended(&forward)?,
         Err(ClientWriteError::LogEntryDiscarded(_)) => {
             Attempt::Unknown("another leader took over while the command was in flight".to_owned())
         }
@@ -187,11 +187,11 @@ fn decided(result: ClientWriteResult<TypeConfig>) -> Result<Attempt, NoQuorum> {
 }
 
 /// Translates an error that Raft returned before appending the command.
-fn refused(forward: &ForwardToLeader<TypeConfig>) -> Result<Attempt, NoQuorum> {
+fn not_appended(forward: &ForwardToLeader<TypeConfig>) -> Result<Attempt, NoQuorum> {
     match forward.reason {
         ForwardReason::NotLeader => Ok(Attempt::NotLeader(forward.leader_id)),
         ForwardReason::LeadershipTransfer => {
-            Ok(Attempt::Nothing("a leadership transfer is in progress".to_owned()))
+            Ok(Attempt::Unavailable("a leadership transfer is in progress".to_owned()))
         }
         ForwardReason::LeaseExpired => Err(NoQuorum),
     }

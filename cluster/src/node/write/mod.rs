@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::core::clocks::Clocks;
-use super::core::{Core, ENDING, RETRY_PAUSE, Raft};
+use super::core::{Core, RETRY_DELAY, Raft, SHUTTING_DOWN};
 use super::find_leader::{FindLeader, LeaderFinder};
 use super::versions::Versions;
 #[cfg(any(test, feature = "mutants"))]
@@ -41,7 +41,7 @@ const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct WriteQueues {
     lane: ProposalLane,
     forwarder: Forwarder,
-    places: FairPermits,
+    permits: FairPermits,
     pub(crate) apply_lag_max: u64,
     leader_proposals: Semaphore,
 }
@@ -56,14 +56,14 @@ impl WriteQueues {
         Self {
             lane: ProposalLane::open(raft.clone(), clocks.clone()),
             forwarder: Forwarder::new(raft.clone(), shutdown.clone()),
-            places: FairPermits::new(limits),
+            permits: FairPermits::new(limits),
             apply_lag_max: limits.apply_lag_max,
             leader_proposals: Semaphore::new(LEADER_PROPOSALS_MAX),
         }
     }
 
     pub(crate) fn counts(&self) -> WriteCounts {
-        self.places.counts()
+        self.permits.counts()
     }
 }
 
@@ -83,25 +83,26 @@ impl Proposals<'_> {
         if envelope.command.is_leader_work() {
             return self.propose_leader_work(envelope, timeout).await;
         }
-        if let Some(reason) = self.core.damaged() {
+        if let Some(reason) = self.core.corruption() {
             return Err(ProposeError::Unavailable(reason));
         }
         self.versions.admit(&envelope.command).await?;
         let bytes = encode(envelope)?;
         if let Err(behind) = self.check_apply_lag() {
-            self.queues.places.count_refused_lag();
+            self.queues.permits.count_lag_rejection();
             return Err(behind);
         }
         let deadline = Instant::now() + timeout;
         let mut give_up_at = Instant::now() + timeout.min(LEADER_WAIT_MAX);
-        let _place = self.queues.places.enter(organization(&envelope.command), give_up_at).await?;
+        let _permit =
+            self.queues.permits.acquire(organization(&envelope.command), give_up_at).await?;
         let mut changes = self.core.raft.server_metrics();
         // Why an earlier attempt may have been applied. A command with an idempotency key can be
         // retried, because a duplicate gets the stored result.
         let mut unknown = None;
-        let is_once = envelope.idempotency.is_some();
+        let is_idempotent = envelope.idempotency.is_some();
         #[cfg(any(test, feature = "mutants"))]
-        let is_once = is_once || planted(Bug::UnknownTriedAgain);
+        let is_idempotent = is_idempotent || planted(Bug::UnknownTriedAgain);
         loop {
             changes.borrow_and_update();
             let failed = match self.attempt(bytes.clone(), deadline).await {
@@ -116,21 +117,21 @@ impl Proposals<'_> {
                 Attempt::NotLeader(_) => {
                     ProposeError::Unavailable("the target node is no longer the leader".to_owned())
                 }
-                Attempt::Nothing(reason) => ProposeError::Unavailable(reason),
+                Attempt::Unavailable(reason) => ProposeError::Unavailable(reason),
             };
             let is_safe = match &failed {
                 ProposeError::Unavailable(_) => true,
-                ProposeError::Unknown(_) => is_once,
+                ProposeError::Unknown(_) => is_idempotent,
                 _ => false,
             };
             // The next attempt goes to whichever node is the leader by then.
-            let pause_end = Instant::now() + RETRY_PAUSE;
-            if !is_safe || pause_end >= give_up_at {
+            let retry_at = Instant::now() + RETRY_DELAY;
+            if !is_safe || retry_at >= give_up_at {
                 return Err(unknown.map_or(failed, ProposeError::Unknown));
             }
-            if let Ok(Err(_)) = tokio::time::timeout_at(pause_end, changes.changed()).await {
-                let ending = ProposeError::Unavailable(ENDING.to_owned());
-                return Err(unknown.map_or(ending, ProposeError::Unknown));
+            if let Ok(Err(_)) = tokio::time::timeout_at(retry_at, changes.changed()).await {
+                let shutting_down = ProposeError::Unavailable(SHUTTING_DOWN.to_owned());
+                return Err(unknown.map_or(shutting_down, ProposeError::Unknown));
             }
         }
     }
@@ -146,30 +147,30 @@ impl Proposals<'_> {
     async fn attempt(&self, envelope: Bytes, deadline: Instant) -> Attempt {
         let finder = LeaderFinder { raft: self.core.raft.clone(), peers: self.core.peers.clone() };
         match finder.find() {
-            Ok(None) => match self.refused_here(&envelope) {
-                Some(refused) => refused,
+            Ok(None) => match self.local_rejection(&envelope) {
+                Some(rejection) => rejection,
                 None => self.queues.lane.propose(envelope, None, deadline).await,
             },
             Ok(Some(leader)) => self.queues.forwarder.propose(&leader, envelope, deadline).await,
-            Err(reason) => Attempt::Nothing(reason),
+            Err(reason) => Attempt::Unavailable(reason),
         }
     }
 
     /// Proposes a command that another node forwarded. The command is never forwarded again.
-    pub(crate) async fn propose_here(&self, envelope: Bytes, timeout: Duration) -> Attempt {
+    pub(crate) async fn propose_locally(&self, envelope: Bytes, timeout: Duration) -> Attempt {
         if envelope.len() > ENVELOPE_BYTES_MAX {
-            return Attempt::Nothing("the command is too large".to_owned());
+            return Attempt::Unavailable("the command is too large".to_owned());
         }
         if let Err(reason) = self.versions.admit_envelope(&envelope) {
-            return Attempt::Nothing(reason);
+            return Attempt::Unavailable(reason);
         }
         if let Err(behind) = self.check_apply_lag() {
-            return Attempt::Nothing(behind.to_string());
+            return Attempt::Unavailable(behind.to_string());
         }
         match self.core.leader() {
             Some(leader) if leader == self.core.node_id() => {
-                if let Some(refused) = self.refused_here(&envelope) {
-                    return refused;
+                if let Some(rejection) = self.local_rejection(&envelope) {
+                    return rejection;
                 }
                 self.queues.lane.propose(envelope, None, Instant::now() + timeout).await
             }
@@ -201,27 +202,27 @@ impl Proposals<'_> {
         {
             return Err(ProposeError::NoSpace(reason));
         }
-        let _place =
+        let _permit =
             self.queues.leader_proposals.try_acquire().map_err(|_| ProposeError::Overloaded)?;
         let leadership = Some(leader.to_committed_leader_id());
         match self.queues.lane.propose(bytes, leadership, Instant::now() + timeout).await {
             Attempt::Decided(committed) => Ok(committed),
             Attempt::NotLeader(_) => Err(ProposeError::NotLeader),
             Attempt::NoSpace(reason) => Err(ProposeError::NoSpace(reason)),
-            Attempt::Nothing(reason) => Err(ProposeError::Unavailable(reason)),
+            Attempt::Unavailable(reason) => Err(ProposeError::Unavailable(reason)),
             Attempt::Unknown(reason) => Err(ProposeError::Unknown(reason)),
         }
     }
 
     /// Returns this leader's rejection of a client command, if any.
-    fn refused_here(&self, envelope: &Bytes) -> Option<Attempt> {
+    fn local_rejection(&self, envelope: &Bytes) -> Option<Attempt> {
         let clock_wrong = || self.core.health.detail(AlarmCode::ClockWrong);
-        if let Some(reason) = self.core.health.unfit().or_else(clock_wrong) {
-            return Some(Attempt::Nothing(reason));
+        if let Some(reason) = self.core.health.unhealthy_reason().or_else(clock_wrong) {
+            return Some(Attempt::Unavailable(reason));
         }
         let reason = self.core.health.no_space()?;
-        let is_allowed =
-            codec::decode::<Envelope>(envelope).is_ok_and(|envelope| makes_room(&envelope.command));
+        let is_allowed = codec::decode::<Envelope>(envelope)
+            .is_ok_and(|envelope| frees_space(&envelope.command));
         (!is_allowed).then_some(Attempt::NoSpace(reason))
     }
 }
@@ -237,7 +238,7 @@ fn encode(envelope: &Envelope) -> Result<Bytes, ProposeError> {
 
 /// Whether a command frees space, immediately or soon, and is therefore accepted while disks are nearly
 /// full.
-fn makes_room(command: &Command) -> bool {
+fn frees_space(command: &Command) -> bool {
     matches!(
         command,
         Command::DeleteOrganization(_)

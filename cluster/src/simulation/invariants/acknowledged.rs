@@ -25,34 +25,34 @@ impl Invariant for Acknowledged {
     fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String> {
         let known_end = seen.known_end;
         for (index, committed) in seen.committed.range(self.end..known_end) {
-            if let EntryEffect::Write { value, .. } = &committed.meaning {
+            if let EntryEffect::Write { value, .. } = &committed.effect {
                 self.committed.entry(value.clone()).or_insert(*index);
                 self.check_denied(value)?;
             }
         }
         self.end = known_end;
-        for number in &history.answered {
+        for number in &history.completed {
             let operation = &history.operations[number];
-            let ClientRequest::Write { register, value, .. } = &operation.ask else { continue };
-            match &operation.answer {
+            let ClientRequest::Write { register, value, .. } = &operation.request else { continue };
+            match &operation.response {
                 Some(ClientResponse::Written { index, .. }) => {
-                    let there = seen.committed.get(index).map(|committed| &committed.meaning);
-                    if !matches!(there, Some(EntryEffect::Write { value: found, .. }) if found == value)
+                    let effect = seen.committed.get(index).map(|committed| &committed.effect);
+                    if !matches!(effect, Some(EntryEffect::Write { value: found, .. }) if found == value)
                     {
                         return Err(format!(
                             "{value} of register {register} was acknowledged at index {index}, \
-                             where {there:?} is committed"
+                             where {effect:?} is committed"
                         ));
                     }
-                    if *index <= operation.told_before {
+                    if *index <= operation.seen_index_before {
                         return Err(format!(
                             "{value} was acknowledged at index {index}, but a client had already seen \
                              index {} before the write was sent",
-                            operation.told_before
+                            operation.seen_index_before
                         ));
                     }
                 }
-                Some(ClientResponse::Nothing(_)) => {
+                Some(ClientResponse::NoEffect(_)) => {
                     self.denied.insert(value.clone());
                     self.check_denied(value)?;
                 }

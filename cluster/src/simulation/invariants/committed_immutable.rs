@@ -12,13 +12,13 @@ impl Invariant for CommittedImmutable {
     }
 
     fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
-        let Some((index, place)) = seen.conflicts.first() else { return Ok(()) };
+        let Some((index, host_index)) = seen.conflicts.first() else { return Ok(()) };
         let committed = &seen.committed[index];
         Err(format!(
-            "entry {index} is committed on node {} as {:?} and on node {place} as {:?}",
+            "entry {index} is committed on node {} as {:?} and on node {host_index} as {:?}",
             committed.seen_at,
             committed.logged,
-            seen.nodes[*place].log.get(index)
+            seen.nodes[*host_index].log.get(index)
         ))
     }
 }

@@ -24,12 +24,12 @@ impl Invariant for CommittedOnQuorum {
 
     fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
-            let before = self.voters.insert(node.place, node.voters.clone());
+            let before = self.voters.insert(node.host_index, node.voters.clone());
             let (Some(ServerState::Leader), Some(committed)) = (node.state, node.committed) else {
-                self.led.remove(&node.place);
+                self.led.remove(&node.host_index);
                 continue;
             };
-            let led = self.led.insert(node.place, (node.term, committed.index));
+            let led = self.led.insert(node.host_index, (node.term, committed.index));
             // Commits of earlier terms, and an unchanged commit index, were already checked.
             if committed.leader_id.term != node.term || led == Some((node.term, committed.index)) {
                 continue;
@@ -48,7 +48,7 @@ impl Invariant for CommittedOnQuorum {
                 return Err(format!(
                     "node {} leads in term {term} and reports entry {index} as committed, but it is \
                      only on the disks of {on_disk:x?}, out of voters {:x?}",
-                    node.place, node.voters
+                    node.host_index, node.voters
                 ));
             }
         }

@@ -23,7 +23,7 @@ impl Invariant for Cursors {
             if cursor > node.journal_last {
                 return Err(format!(
                     "node {} at index {applied}: the cursor is {cursor}, the journal ends at {}",
-                    node.place, node.journal_last
+                    node.host_index, node.journal_last
                 ));
             }
             let earlier = self.cursors.range(..=applied).next_back().map(|(i, c)| (*i, *c));
@@ -32,7 +32,7 @@ impl Invariant for Cursors {
                 if (index <= applied && known > cursor) || (index >= applied && known < cursor) {
                     return Err(format!(
                         "node {}: the cursor is {cursor} at index {applied} and {known} at {index}",
-                        node.place
+                        node.host_index
                     ));
                 }
             }

@@ -40,7 +40,7 @@ impl Invariant for ElectionSafety {
                 if known != candidate {
                     return Err(format!(
                         "node {} voted for {known:016x} and for {candidate:016x} in term {term}",
-                        node.place
+                        node.host_index
                     ));
                 }
             }

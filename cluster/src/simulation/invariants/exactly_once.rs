@@ -24,13 +24,13 @@ impl Invariant for ExactlyOnce {
 
     fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String> {
         for (number, operation) in history.operations.range(self.next..) {
-            if let ClientRequest::Write { value, retries: true, .. } = &operation.ask {
+            if let ClientRequest::Write { value, retries: true, .. } = &operation.request {
                 self.retried.insert(value.clone());
             }
             self.next = number + 1;
         }
         for (index, committed) in seen.committed.range(self.end..seen.known_end) {
-            if let EntryEffect::Write { value, .. } = &committed.meaning
+            if let EntryEffect::Write { value, .. } = &committed.effect
                 && !self.values.insert(value.clone())
                 && !self.retried.contains(value)
             {

@@ -11,7 +11,7 @@ use crate::simulation::observe::ClusterObservation;
 #[derive(Default)]
 pub(super) struct LeaderCompleteness {
     /// Terms whose leader was already checked.
-    looked_at: BTreeSet<u64>,
+    checked: BTreeSet<u64>,
 }
 
 impl Invariant for LeaderCompleteness {
@@ -21,7 +21,7 @@ impl Invariant for LeaderCompleteness {
 
     fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running().filter(|node| node.state == Some(ServerState::Leader)) {
-            if !self.looked_at.insert(node.term) {
+            if !self.checked.insert(node.term) {
                 continue;
             }
             let earlier = seen.committed.iter().filter(|(_, c)| c.logged.term < node.term);
@@ -30,7 +30,7 @@ impl Invariant for LeaderCompleteness {
                     return Err(format!(
                         "node {} leads in term {} without entry {index} of term {}, which was \
                          committed; its log ends at {}",
-                        node.place,
+                        node.host_index,
                         node.term,
                         committed.logged.term,
                         node.end()

@@ -29,7 +29,7 @@ impl Invariant for Linearizable {
     fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String> {
         let known_end = seen.known_end;
         for (index, committed) in seen.committed.range(self.end..known_end) {
-            match &committed.meaning {
+            match &committed.effect {
                 EntryEffect::Create { register, value } => {
                     let writes = self.registers.entry(register.clone()).or_default();
                     if writes.is_empty() {
@@ -44,25 +44,25 @@ impl Invariant for Linearizable {
             }
         }
         self.end = known_end;
-        for number in &history.answered {
+        for number in &history.completed {
             let operation = &history.operations[number];
-            let Some(ClientResponse::Registers { applied, values }) = &operation.answer else {
+            let Some(ClientResponse::Registers { applied, values }) = &operation.response else {
                 continue;
             };
-            let demanded = match operation.ask {
+            let demanded = match operation.request {
                 ClientRequest::ReadStale { min_index } => min_index,
-                _ => operation.told_before,
+                _ => operation.seen_index_before,
             };
             if *applied < demanded {
                 return Err(format!(
                     "a read on node {} returned index {applied}, expected at least {demanded}",
-                    operation.place
+                    operation.host_index
                 ));
             }
             if *applied >= known_end {
                 return Err(format!(
                     "a read on node {} returned index {applied}, which no node has committed",
-                    operation.place
+                    operation.host_index
                 ));
             }
             for (number, value) in values.iter().enumerate() {
@@ -74,7 +74,7 @@ impl Invariant for Linearizable {
                     return Err(format!(
                         "a read on node {} at index {applied} returned {name} as {value:?}, expected \
                          {expected:?}",
-                        operation.place
+                        operation.host_index
                     ));
                 }
             }

@@ -19,8 +19,8 @@ impl Invariant for LogMatching {
     }
 
     fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
-        for (place, index) in &seen.appeared {
-            let node = &seen.nodes[*place];
+        for (host_index, index) in &seen.appeared {
+            let node = &seen.nodes[*host_index];
             let Some(entry) = node.log.get(index) else { continue };
             let purged = node.purged.filter(|purged| purged.index + 1 == *index);
             let before = match index.checked_sub(1).and_then(|before| node.log.get(&before)) {
@@ -31,7 +31,7 @@ impl Invariant for LogMatching {
             let known = *self.entries.entry((*index, entry.term)).or_insert(found);
             if known != found {
                 return Err(format!(
-                    "entry {index} of term {} differs on node {place}: {found:x?}, elsewhere \
+                    "entry {index} of term {} differs on node {host_index}: {found:x?}, elsewhere \
                      {known:x?} (content digest, previous term)",
                     entry.term
                 ));

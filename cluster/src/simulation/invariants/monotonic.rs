@@ -55,7 +55,10 @@ impl Invariant for Monotonic {
                 || vote_changed
                 || same_start && (before.committed > now.committed || before.applied > now.applied)
             {
-                return Err(format!("node {} regressed from {before:?} to {now:?}", node.place));
+                return Err(format!(
+                    "node {} regressed from {before:?} to {now:?}",
+                    node.host_index
+                ));
             }
         }
         Ok(())

@@ -15,7 +15,7 @@ pub(super) struct OneEpoch {
     /// The index of the next committed entry to check.
     end: u64,
     /// Number of leader task commands in the history that were already checked.
-    looked_at: usize,
+    checked: usize,
 }
 
 impl Invariant for OneEpoch {
@@ -26,7 +26,7 @@ impl Invariant for OneEpoch {
     fn check(&mut self, seen: &ClusterObservation, history: &History) -> Result<(), String> {
         let known_end = seen.known_end;
         for (index, committed) in seen.committed.range(self.end..known_end) {
-            if matches!(committed.meaning, EntryEffect::Claim) {
+            if matches!(committed.effect, EntryEffect::Claim) {
                 self.claims.insert(*index);
             }
         }
@@ -37,20 +37,20 @@ impl Invariant for OneEpoch {
             {
                 return Err(format!(
                     "node {} leads with epoch {}, which no node claimed",
-                    node.place, epoch.0
+                    node.host_index, epoch.0
                 ));
             }
         }
-        for work in &history.leader_work[self.looked_at..] {
+        for work in &history.leader_work[self.checked..] {
             let newest = self.claims.range(..work.index).next_back();
             if work.counted && newest != Some(&work.epoch.0) {
                 return Err(format!(
                     "work of epoch {} by node {} was accepted at index {}, but the epoch is {newest:?}",
-                    work.epoch.0, work.place, work.index
+                    work.epoch.0, work.host_index, work.index
                 ));
             }
         }
-        self.looked_at = history.leader_work.len();
+        self.checked = history.leader_work.len();
         Ok(())
     }
 }

@@ -22,11 +22,12 @@ impl Invariant for StateMachineSafety {
     fn check(&mut self, seen: &ClusterObservation, _: &History) -> Result<(), String> {
         for node in seen.running() {
             let Some(hash) = node.state_hash else { continue };
-            let (known, first) = *self.states.entry(node.applied).or_insert((hash, node.place));
+            let (known, first) =
+                *self.states.entry(node.applied).or_insert((hash, node.host_index));
             if known != hash {
                 return Err(format!(
                     "at index {} the state is {known} on node {first} and {hash} on node {}",
-                    node.applied, node.place
+                    node.applied, node.host_index
                 ));
             }
         }

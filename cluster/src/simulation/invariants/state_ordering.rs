@@ -23,7 +23,7 @@ impl Invariant for StateOrdering {
             ];
             for pair in positions.windows(2) {
                 if pair[0].1 > pair[1].1 {
-                    return Err(format!("node {}: {positions:?}", node.place));
+                    return Err(format!("node {}: {positions:?}", node.host_index));
                 }
             }
         }

@@ -32,7 +32,7 @@ impl Invariant for SyncedSurvives {
                 return Err(format!(
                     "node {} had synced {durable} before it crashed, and starts with a log that \
                      ends at {}",
-                    node.place,
+                    node.host_index,
                     node.end()
                 ));
             }

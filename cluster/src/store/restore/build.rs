@@ -82,7 +82,7 @@ pub(crate) fn check_empty(directory: &Directory) -> Result<(), StartError> {
     for entry in entries {
         let name = directory.check(entry, "list it")?.file_name();
         if !NO_DATA.iter().any(|allowed| name == *allowed) {
-            return Err(directory.refuse(format!(
+            return Err(directory.error(format!(
                 "it contains {}; a restore requires a directory with no data: choose an empty one, or \
                  move the existing files elsewhere",
                 name.display()
@@ -109,13 +109,13 @@ pub(crate) fn build(
     fs::create_dir(&tables).map_err(StoreError::file("create", &tables))?;
     let mut hash = StateHash::default();
     let mut rows = 0;
-    let ends_tokens = plan.facts.backup.is_some_and(|backup| !backup.keeps_tokens);
+    let revokes_tokens = plan.facts.backup.is_some_and(|backup| !backup.keeps_tokens);
     load_rows(&database, &columns, 0, &tables, |add| {
         fill(&mut |family, key, value| {
             let unknown = || StoreError::Snapshot("a row has an unknown key space".to_owned());
             let (byte, own_key) = key.split_first().ok_or_else(unknown)?;
             let space = Space::from_byte(*byte).ok_or_else(unknown)?;
-            let value = raise(space, value, ends_tokens).map_err(unreadable)?;
+            let value = raise(space, value, revokes_tokens).map_err(unreadable)?;
             hash.add(space, own_key, &value);
             rows += 1;
             add(family, key, &value)
@@ -216,9 +216,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let directory = Directory::create(folder.path()).unwrap();
         check_empty(&directory).unwrap();
-        directory.write_note(UNFINISHED, "restore\nbuild\n").unwrap();
-        let note = folder.path().join(UNFINISHED);
-        fs::rename(&note, note.with_extension("tmp")).unwrap();
+        directory.write_marker(UNFINISHED, "restore\nbuild\n").unwrap();
+        let marker = folder.path().join(UNFINISHED);
+        fs::rename(&marker, marker.with_extension("tmp")).unwrap();
         check_empty(&directory).unwrap();
         fs::write(folder.path().join("db"), "data").unwrap();
         assert!(check_empty(&directory).unwrap_err().to_string().contains("it contains db"));

@@ -1,6 +1,6 @@
 //! Creates the first data directory of a new cluster from an old cluster's state.
 //!
-//! * `place`: builds the directory in a staging location, then moves it into place.
+//! * `staging`: builds the directory in a staging location, then moves it into place.
 //! * `build`: loads the rows, advances their counters and finalizes them as a single node's data directory.
 //! * `survivor`: reads a stopped node's data without modifying it.
 

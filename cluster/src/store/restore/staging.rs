@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::StartError;
 use crate::store::directory::{
-    Directory, OUT_OF_SERVICE, PROMISES, REMOVED, RETIRED, UNFINISHED, sync_directory,
+    Directory, OUT_OF_SERVICE, PEER_ACKS, REMOVED, RETIRED, UNFINISHED, sync_directory,
 };
 
 /// Where the new directory is built.
@@ -39,7 +39,7 @@ pub(crate) enum RestoreOperation {
 }
 
 impl RestoreOperation {
-    fn word(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             RestoreOperation::Restore => "restore",
             RestoreOperation::Recover => "recover",
@@ -58,18 +58,18 @@ pub(crate) struct Retire {
 /// A data directory that is being built.
 pub(crate) struct StagingDirectory<'d> {
     directory: &'d Directory,
-    verb: RestoreOperation,
+    operation: RestoreOperation,
 }
 
 impl<'d> StagingDirectory<'d> {
     /// Starts a build, removing anything left by an interrupted attempt.
     pub(crate) fn begin(
         directory: &'d Directory,
-        verb: RestoreOperation,
+        operation: RestoreOperation,
     ) -> Result<Self, StartError> {
-        directory.write_note(UNFINISHED, &format!("{}\nbuild\n", verb.word()))?;
+        directory.write_marker(UNFINISHED, &format!("{}\nbuild\n", operation.as_str()))?;
         directory.check(remove_folder(&directory.root().join(NEW)), "remove an old attempt")?;
-        Ok(Self { directory, verb })
+        Ok(Self { directory, operation })
     }
 
     /// Where the new directory is built.
@@ -90,17 +90,17 @@ impl<'d> StagingDirectory<'d> {
 
     /// Replaces the old data with the new directory.
     pub(crate) fn switch(self, retire: Option<Retire>) -> Result<(), StartError> {
-        let mut note = format!("{}\n{SWITCH}\n", self.verb.word());
+        let mut marker = format!("{}\n{SWITCH}\n", self.operation.as_str());
         if let Some(Retire { folder, text }) = retire {
-            let aside = self.directory.root().join(&folder);
-            let made = fs::create_dir_all(&aside)
-                .and_then(|()| fs::write(aside.join(RETIRED), text))
-                .and_then(|()| sync_directory(&aside));
+            let destination = self.directory.root().join(&folder);
+            let made = fs::create_dir_all(&destination)
+                .and_then(|()| fs::write(destination.join(RETIRED), text))
+                .and_then(|()| sync_directory(&destination));
             self.directory.check(made, "create the directory for the old data")?;
-            note.push_str(&folder);
-            note.push('\n');
+            marker.push_str(&folder);
+            marker.push('\n');
         }
-        self.directory.write_note(UNFINISHED, &note)?;
+        self.directory.write_marker(UNFINISHED, &marker)?;
         complete_switch(self.directory).map(drop)
     }
 }
@@ -109,8 +109,8 @@ impl<'d> StagingDirectory<'d> {
 ///
 /// Every step is idempotent: an entry that is already at its destination is left there.
 pub(crate) fn complete_switch(directory: &Directory) -> Result<bool, StartError> {
-    let Some(note) = directory.read_note(UNFINISHED)? else { return Ok(false) };
-    let mut lines = note.lines().skip(1);
+    let Some(marker) = directory.read_marker(UNFINISHED)? else { return Ok(false) };
+    let mut lines = marker.lines().skip(1);
     if lines.next() != Some(SWITCH) {
         return Ok(false);
     }
@@ -124,10 +124,10 @@ pub(crate) fn complete_switch(directory: &Directory) -> Result<bool, StartError>
     Ok(true)
 }
 
-fn switch(root: &Path, aside: Option<&Path>) -> io::Result<()> {
+fn switch(root: &Path, destination: Option<&Path>) -> io::Result<()> {
     let new = root.join(NEW);
     // The database comes last: while it is in `new`, the old one may still be in place.
-    if let Some(aside) = aside
+    if let Some(destination) = destination
         && new.join(DATABASE).exists()
     {
         match fs::remove_file(root.join(FORMAT)) {
@@ -135,10 +135,10 @@ fn switch(root: &Path, aside: Option<&Path>) -> io::Result<()> {
             _ => sync_directory(root)?,
         }
         // The new directory has no log or marker files yet, so any found here belong to the old node.
-        for part in [DATABASE, LOG, SYNCED, SNAPSHOTS, PROMISES, OUT_OF_SERVICE, REMOVED] {
-            move_once(&root.join(part), &aside.join(part))?;
+        for part in [DATABASE, LOG, SYNCED, SNAPSHOTS, PEER_ACKS, OUT_OF_SERVICE, REMOVED] {
+            move_once(&root.join(part), &destination.join(part))?;
         }
-        sync_directory(aside)?;
+        sync_directory(destination)?;
         sync_directory(root)?;
     }
     // The parts that mark a directory as a node's are moved last.
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn a_switch_interrupted_after_any_step_is_completed_by_the_next_attempt() {
         // The steps of a switch, in order.
-        let aside = |root: &Path| root.join("retired-1");
+        let destination = |root: &Path| root.join("retired-1");
         let steps: Vec<fn(&Path)> = vec![
             |_| {},
             |root| fs::remove_file(root.join(FORMAT)).unwrap(),
@@ -209,18 +209,21 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             let root = folder.path();
             let directory = prepared(root);
-            fs::create_dir(aside(root)).unwrap();
-            fs::write(aside(root).join(RETIRED), "why").unwrap();
-            directory.write_note(UNFINISHED, "recover\nswitch\nretired-1\n").unwrap();
+            fs::create_dir(destination(root)).unwrap();
+            fs::write(destination(root).join(RETIRED), "why").unwrap();
+            directory.write_marker(UNFINISHED, "recover\nswitch\nretired-1\n").unwrap();
             steps.iter().take(stop).for_each(|step| step(root));
             // No node starts on the directory after any of the steps.
             assert!(directory.check_finished().is_err(), "step {stop}");
             assert!(complete_switch(&directory).unwrap(), "step {stop}");
             assert_eq!(text(root.join(DATABASE).join("rows")), "new", "step {stop}");
             assert_eq!(text(root.join(SYNCED)), "new", "step {stop}");
-            assert_eq!(text(aside(root).join(DATABASE).join("rows")), "old", "step {stop}");
-            assert_eq!(text(aside(root).join(SYNCED)), "old", "step {stop}");
-            assert!(aside(root).join(LOG).exists() && !root.join(LOG).exists(), "step {stop}");
+            assert_eq!(text(destination(root).join(DATABASE).join("rows")), "old", "step {stop}");
+            assert_eq!(text(destination(root).join(SYNCED)), "old", "step {stop}");
+            assert!(
+                destination(root).join(LOG).exists() && !root.join(LOG).exists(),
+                "step {stop}"
+            );
             assert!(!root.join(NEW).exists() && !root.join(UNFINISHED).exists(), "step {stop}");
             directory.check_finished().unwrap();
             directory.check_ours().unwrap();
@@ -233,15 +236,15 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
         let directory = prepared(root);
-        let notes = [PROMISES, OUT_OF_SERVICE, REMOVED];
-        notes.iter().for_each(|note| fs::write(root.join(note), "old").unwrap());
+        let markers = [PEER_ACKS, OUT_OF_SERVICE, REMOVED];
+        markers.iter().for_each(|marker| fs::write(root.join(marker), "old").unwrap());
         let retire = Retire { folder: "retired-1".into(), text: "why".into() };
-        StagingDirectory { directory: &directory, verb: RestoreOperation::Recover }
+        StagingDirectory { directory: &directory, operation: RestoreOperation::Recover }
             .switch(Some(retire))
             .unwrap();
         directory.check_in_service().unwrap();
         directory.check_not_removed().unwrap();
-        assert_eq!(notes.map(|note| text(root.join("retired-1").join(note))), ["old"; 3]);
+        assert_eq!(markers.map(|marker| text(root.join("retired-1").join(marker))), ["old"; 3]);
     }
 
     #[test]
@@ -249,18 +252,18 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path();
         let directory = prepared(root);
-        directory.write_note(UNFINISHED, "recover\nbuild\n").unwrap();
+        directory.write_marker(UNFINISHED, "recover\nbuild\n").unwrap();
         assert!(!complete_switch(&directory).unwrap());
         let error = directory.check_finished().unwrap_err().to_string();
         assert!(error.contains("cluster recover"), "{error}");
-        let site = StagingDirectory::begin(&directory, RestoreOperation::Recover).unwrap();
-        assert!(!site.new_directory().exists(), "an earlier attempt's output must not be used");
+        let staging = StagingDirectory::begin(&directory, RestoreOperation::Recover).unwrap();
+        assert!(!staging.new_directory().exists(), "an earlier attempt's output must not be used");
         assert_eq!(text(root.join(DATABASE).join("rows")), "old");
-        site.abandon();
+        staging.abandon();
         directory.check_finished().unwrap();
-        let site = StagingDirectory::begin(&directory, RestoreOperation::Restore).unwrap();
+        let staging = StagingDirectory::begin(&directory, RestoreOperation::Restore).unwrap();
         let error = directory.check_finished().unwrap_err().to_string();
         assert!(error.contains("snapshot restore"), "{error}");
-        site.abandon();
+        staging.abandon();
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct Survivor {
     pub(crate) vote: Option<Vote>,
     /// Index of the last entry that the node had acknowledged as durable. Greater than `last` if the disk
     /// lost entries.
-    pub(crate) promised: Option<u64>,
+    pub(crate) acknowledged: Option<u64>,
     /// Index of the first unapplied entry.
     pending_first: u64,
     view: View,
@@ -71,7 +71,7 @@ impl Survivor {
     /// The directory is in use, is not a data directory, doesn't belong to a cluster, or can't be read.
     pub(crate) fn open(directory: &Directory, lock: DirectoryLock) -> Result<Self, StartError> {
         let unreadable = |error: StoreError| {
-            directory.refuse(format!("{}; recover from a snapshot instead", chain(&error)))
+            directory.error(format!("{}; recover from a snapshot instead", chain(&error)))
         };
         let columns = ColumnOptions::new();
         let path = directory.database();
@@ -82,7 +82,7 @@ impl Survivor {
             .map_err(StoreError::database("read its column families"))
             .map_err(unreadable)?;
         if [DEFAULT, META].iter().any(|name| !names.iter().any(|other| other == name)) {
-            return Err(directory.refuse("it contains no node data".to_owned()));
+            return Err(directory.error("it contains no node data".to_owned()));
         }
         let descriptors =
             names.iter().map(|name| ColumnFamilyDescriptor::new(name, columns.of(name)));
@@ -102,9 +102,9 @@ impl Survivor {
         let newer = |id: &LogId| applied.is_none_or(|applied| id.index > applied.index);
         let last = log.last_id().filter(newer).or(applied);
         let (Some(last), Some(_)) = (last, identity.cluster_id) else {
-            return Err(directory.refuse("the node never belonged to a cluster".to_owned()));
+            return Err(directory.error("the node never belonged to a cluster".to_owned()));
         };
-        let promised = mark.and_then(|mark| mark.log_end.checked_sub(1));
+        let acknowledged = mark.and_then(|mark| mark.log_end.checked_sub(1));
         let view = View::take(&database, position).map_err(unreadable)?;
         Ok(Self {
             identity,
@@ -113,7 +113,7 @@ impl Survivor {
             pending_first: applied.map(|id| id.index + 1).or(log.first).unwrap_or_default(),
             last,
             vote: log.vote,
-            promised,
+            acknowledged,
             view,
             database,
         })
@@ -128,13 +128,13 @@ impl Survivor {
         for family in Family::ALL {
             self.view.each_row(family, |key, value| {
                 let space = key.first().and_then(|byte| Space::from_byte(*byte));
-                let space = space.ok_or_else(|| damaged("a row has an unknown key space"))?;
+                let space = space.ok_or_else(|| corrupt("a row has an unknown key space"))?;
                 hash.add(space, &key[1..], value);
                 Ok(())
             })?;
         }
         if hash.digest() != self.view.position().hash.digest() {
-            return Err(damaged("its rows don't match its state hash"));
+            return Err(corrupt("its rows don't match its state hash"));
         }
         Ok(hash.digest())
     }
@@ -232,11 +232,11 @@ struct RowError(StoreError);
 
 impl From<ReadError> for RowError {
     fn from(error: ReadError) -> Self {
-        RowError(damaged(&chain(&error)))
+        RowError(corrupt(&chain(&error)))
     }
 }
 
-fn damaged(reason: &str) -> StoreError {
+fn corrupt(reason: &str) -> StoreError {
     StoreError::Decode { what: "state", reason: reason.to_owned() }
 }
 

@@ -5,9 +5,11 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::format::{FRAME_BYTES, Header, Records, SegmentPosition, put_entry, put_noted, scan};
+use super::format::{
+    FRAME_BYTES, Header, Records, SegmentPosition, put_entry, put_metadata_record, scan,
+};
 use super::rows::{Part, SegmentRows};
-use super::segment::{LogFile, Segment, first_behind, make_file};
+use super::segment::{LogFile, Segment, first_index_after, make_file};
 use crate::raft::{Entry, LogId};
 use crate::store::error::StoreError;
 use crate::store::log_metadata::{LogBounds, LogMetadata};
@@ -46,35 +48,35 @@ pub(super) struct Files {
     pub making: bool,
     /// Whether a file was created whose directory entry isn't synced yet.
     pub made: bool,
-    pub facts: LogMetadata,
+    pub metadata: LogMetadata,
     pub queue: Vec<Write>,
     pub buffer: Vec<u8>,
 }
 
 impl Files {
     pub(super) fn ends(&self) -> LogBounds {
-        let facts = self.facts;
-        let behind = first_behind(facts.purged);
+        let metadata = self.metadata;
+        let start_index = first_index_after(metadata.purged);
         let last = self.live.back().and_then(|segment| segment.records.last);
-        let last = last.filter(|last| last.index >= behind);
+        let last = last.filter(|last| last.index >= start_index);
         let first = self.live.iter().find_map(Segment::first).filter(|_| last.is_some());
-        LogBounds { facts, first: first.map(|first| first.max(behind)), last }
+        LogBounds { metadata, first: first.map(|first| first.max(start_index)), last }
     }
 
     /// Records a change to the log's metadata.
-    pub(super) fn note(&mut self, facts: LogMetadata) -> Result<(), StoreError> {
+    pub(super) fn record(&mut self, metadata: LogMetadata) -> Result<(), StoreError> {
         if self.live.is_empty() {
             let file = self.next_file()?;
-            self.facts = facts;
-            self.begin(file, None, facts.purged);
+            self.metadata = metadata;
+            self.begin(file, None, metadata.purged);
             return Ok(());
         }
-        self.facts = facts;
+        self.metadata = metadata;
         self.put(|bytes, records| {
-            records.facts = facts;
-            put_noted(bytes, records.chain, &facts)
+            records.metadata = metadata;
+            put_metadata_record(bytes, records.chain, &metadata)
         });
-        let begins = |next: &Segment| Segment::begins_the_log(&next.header, facts.purged);
+        let begins = |next: &Segment| Segment::is_log_start(&next.header, metadata.purged);
         while self.live.get(1).is_some_and(begins) {
             self.leaving.extend(self.live.pop_front());
         }
@@ -91,13 +93,13 @@ impl Files {
             Some(tail) if follows(tail) && !tail.is_full(bytes) => {}
             Some(tail) if follows(tail) => {
                 let file = self.next_file()?;
-                self.go_on(file);
+                self.start_next_segment(file);
             }
             // The log is new, or a purge went past its last entry. No earlier segment is needed.
             _ => {
                 let file = self.next_file()?;
                 self.leaving.extend(self.live.drain(..));
-                self.begin(file, None, self.facts.purged);
+                self.begin(file, None, self.metadata.purged);
             }
         }
         self.put(|bytes, records| {
@@ -110,13 +112,13 @@ impl Files {
 
     /// Truncates the log after the entry `last`, or at the purged position. No entries may still be queued.
     pub(super) fn truncate(&mut self, last: Option<LogId>) -> Result<(), StoreError> {
-        let end = first_behind(last);
+        let end = first_index_after(last);
         let file = self.next_file()?;
         while self.live.back().is_some_and(|tail| tail.first().is_none_or(|first| first >= end)) {
             self.leaving.extend(self.live.pop_back());
         }
         let Some(tail) = self.live.back_mut() else {
-            self.begin(file, None, self.facts.purged);
+            self.begin(file, None, self.metadata.purged);
             return Ok(());
         };
         let kept = (end - tail.first().unwrap_or(end)) as usize;
@@ -126,11 +128,11 @@ impl Files {
             let bytes = tail.file.read_up_to(cut)?;
             let records = scan(&bytes, &tail.header, cut);
             if records.end != cut {
-                return Err(tail.file.damaged(records.end));
+                return Err(tail.file.corrupt(records.end));
             }
             tail.records = records;
         }
-        self.go_on(file);
+        self.start_next_segment(file);
         Ok(())
     }
 
@@ -152,14 +154,14 @@ impl Files {
     }
 
     pub(super) fn sizes(&self) -> Vec<(u64, u64)> {
-        let behind = first_behind(self.facts.purged);
+        let start_index = first_index_after(self.metadata.purged);
         let sizes = self.live.iter().flat_map(|segment| {
             let ends = segment.records.starts.iter().skip(1).chain([&segment.records.end]);
             let sizes = segment.records.starts.iter().zip(ends).map(|(start, end)| end - start);
             (segment.first().unwrap_or(0)..).zip(sizes)
         });
         sizes
-            .filter(|(index, _)| *index >= behind)
+            .filter(|(index, _)| *index >= start_index)
             .map(|(index, size)| (index, size.into()))
             .collect()
     }
@@ -188,16 +190,21 @@ impl Files {
     }
 
     /// Starts a segment after the last record.
-    fn go_on(&mut self, file: LogFile) {
+    fn start_next_segment(&mut self, file: LogFile) {
         let tail = self.live.back();
-        let behind = tail.map(|tail| tail.records.place(tail.header.number));
+        let predecessor = tail.map(|tail| tail.records.end_position(tail.header.number));
         let before = tail.and_then(|tail| tail.records.last);
-        self.begin(file, behind, before);
+        self.begin(file, predecessor, before);
     }
 
-    fn begin(&mut self, file: LogFile, behind: Option<SegmentPosition>, before: Option<LogId>) {
+    fn begin(
+        &mut self,
+        file: LogFile,
+        predecessor: Option<SegmentPosition>,
+        before: Option<LogId>,
+    ) {
         self.newest += 1;
-        let header = Header { number: self.newest, behind, before, facts: self.facts };
+        let header = Header { number: self.newest, predecessor, before, metadata: self.metadata };
         self.queue.push(Write { file: file.file.clone(), at: 0, bytes: header.encode() });
         self.live.push_back(Segment::new(header, file, Records::none(&header)));
     }

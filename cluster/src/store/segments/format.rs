@@ -33,15 +33,15 @@ const MAGIC: &[u8; 4] = b"PGLS";
 const LAYOUT: u32 = 1;
 const CHECKSUM_BYTES: usize = 4;
 /// Magic, layout, number; the predecessor's number, end and chain; the preceding log ID; log metadata.
-const HEADER_BODY_BYTES: usize = 4 + 4 + 8 + 8 + 4 + 4 + ID_BYTES + FACTS_BYTES;
+const HEADER_BODY_BYTES: usize = 4 + 4 + 8 + 8 + 4 + 4 + ID_BYTES + METADATA_BYTES;
 /// The encoded size of an optional log ID: a presence byte, the term and the index.
 const ID_BYTES: usize = 1 + 8 + 8;
 /// The encoded size of the vote, the committed position and the purged position.
-const FACTS_BYTES: usize = 3 * ID_BYTES;
+const METADATA_BYTES: usize = 3 * ID_BYTES;
 
 /// The kind byte of a record that holds an entry.
 const ENTRY: u8 = 1;
-const FACTS: u8 = 2;
+const METADATA: u8 = 2;
 
 /// The position just after a record in another segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,11 +61,11 @@ pub(super) struct Header {
     pub number: u64,
     /// The position in an older segment that this segment follows, or `None` if no older segment is part of
     /// the log.
-    pub behind: Option<SegmentPosition>,
+    pub predecessor: Option<SegmentPosition>,
     /// The last entry before this segment.
     pub before: Option<LogId>,
     /// The log's metadata when the segment was started.
-    pub facts: LogMetadata,
+    pub metadata: LogMetadata,
 }
 
 impl Header {
@@ -75,11 +75,11 @@ impl Header {
         bytes.put_slice(MAGIC);
         bytes.put_u32(LAYOUT);
         bytes.put_u64(self.number);
-        bytes.put_u64(self.behind.map_or(0, |place| place.number));
-        bytes.put_u32(self.behind.map_or(0, |place| place.end));
-        bytes.put_u32(self.behind.map_or(0, |place| place.chain));
+        bytes.put_u64(self.predecessor.map_or(0, |position| position.number));
+        bytes.put_u32(self.predecessor.map_or(0, |position| position.end));
+        bytes.put_u32(self.predecessor.map_or(0, |position| position.chain));
         put_id(&mut bytes, self.before.as_ref());
-        put_facts(&mut bytes, &self.facts);
+        put_metadata(&mut bytes, &self.metadata);
         let checksum = crc32c::crc32c(&bytes);
         bytes.put_u32(checksum);
         bytes.resize(HEADER_BYTES, 0);
@@ -98,7 +98,7 @@ impl Header {
         if body.iter().all(|byte| *byte == 0) {
             return Ok(None);
         }
-        if !is_whole(body) || !body.starts_with(MAGIC) {
+        if !is_intact(body) || !body.starts_with(MAGIC) {
             return Err("its header is corrupt".to_owned());
         }
         body.advance(MAGIC.len());
@@ -107,11 +107,11 @@ impl Header {
             return Err(format!("its layout is {layout}, but this version reads {LAYOUT}"));
         }
         let number = body.get_u64();
-        let place =
+        let position =
             SegmentPosition { number: body.get_u64(), end: body.get_u32(), chain: body.get_u32() };
-        let behind = (place.number > 0).then_some(place);
+        let predecessor = (position.number > 0).then_some(position);
         let before = get_id(&mut body);
-        Ok(Some(Self { number, behind, before, facts: get_facts(&mut body) }))
+        Ok(Some(Self { number, predecessor, before, metadata: get_metadata(&mut body) }))
     }
 
     /// The chain before the first record.
@@ -126,10 +126,10 @@ pub(super) fn put_entry(bytes: &mut Vec<u8>, chain: u32, entry: &crate::raft::En
 }
 
 /// Appends a record of the log's metadata, and returns the new chain.
-pub(super) fn put_noted(bytes: &mut Vec<u8>, chain: u32, facts: &LogMetadata) -> u32 {
-    put_record(bytes, chain, FACTS, |bytes| {
+pub(super) fn put_metadata_record(bytes: &mut Vec<u8>, chain: u32, metadata: &LogMetadata) -> u32 {
+    put_record(bytes, chain, METADATA, |bytes| {
         let begin = bytes.len();
-        put_facts(bytes, facts);
+        put_metadata(bytes, metadata);
         let checksum = crc32c::crc32c(&bytes[begin..]);
         bytes.put_u32(checksum);
     })
@@ -166,7 +166,7 @@ pub(super) struct Records {
     /// The segment's last entry, or the last entry before a segment that has none.
     pub last: Option<LogId>,
     /// The log's metadata as of the last record.
-    pub facts: LogMetadata,
+    pub metadata: LogMetadata,
 }
 
 /// Reads the records of a segment that end at or before `limit`, stopping at the first invalid one.
@@ -185,12 +185,12 @@ impl Records {
             end: HEADER_BYTES as u32,
             chain: header.chain(),
             last: header.before,
-            facts: header.facts,
+            metadata: header.metadata,
         }
     }
 
     /// Returns the position after the last record, in the segment with this number.
-    pub(super) fn place(&self, number: u64) -> SegmentPosition {
+    pub(super) fn end_position(&self, number: u64) -> SegmentPosition {
         SegmentPosition { number, end: self.end, chain: self.chain }
     }
 
@@ -216,8 +216,8 @@ impl Records {
                 self.starts.push(self.end);
                 self.last = Some(id);
             }
-            FACTS if length == FACTS_BYTES + CHECKSUM_BYTES && is_whole(payload) => {
-                self.facts = get_facts(&mut &payload[..]);
+            METADATA if length == METADATA_BYTES + CHECKSUM_BYTES && is_intact(payload) => {
+                self.metadata = get_metadata(&mut &payload[..]);
             }
             _ => return None,
         }
@@ -234,24 +234,24 @@ pub(super) fn entry_of(bytes: &Bytes) -> Option<Bytes> {
     (end <= bytes.len()).then(|| bytes.slice(FRAME_BYTES..end))
 }
 
-fn is_whole(bytes: &[u8]) -> bool {
+fn is_intact(bytes: &[u8]) -> bool {
     let (body, checksum) = bytes.split_at(bytes.len() - CHECKSUM_BYTES);
     crc32c::crc32c(body).to_be_bytes() == checksum
 }
 
-fn put_facts(bytes: &mut Vec<u8>, facts: &LogMetadata) {
-    let vote = facts.vote.as_ref().map(vote_to_stored);
+fn put_metadata(bytes: &mut Vec<u8>, metadata: &LogMetadata) {
+    let vote = metadata.vote.as_ref().map(vote_to_stored);
     // 0: no vote yet, 1: a vote, 2: a vote that a quorum granted.
     bytes.put_u8(vote.as_ref().map_or(0, |vote| 1 + u8::from(vote.committed)));
     let vote = vote.unwrap_or_default();
     bytes.put_u64(vote.term);
     bytes.put_u64(vote.node_id);
-    put_id(bytes, facts.committed.as_ref());
-    put_id(bytes, facts.purged.as_ref());
+    put_id(bytes, metadata.committed.as_ref());
+    put_id(bytes, metadata.purged.as_ref());
 }
 
-/// Decodes the log's metadata from the next [`FACTS_BYTES`] bytes.
-fn get_facts(bytes: &mut &[u8]) -> LogMetadata {
+/// Decodes the log's metadata from the next [`METADATA_BYTES`] bytes.
+fn get_metadata(bytes: &mut &[u8]) -> LogMetadata {
     let kind = bytes.get_u8();
     let vote =
         proto::Vote { term: bytes.get_u64(), node_id: bytes.get_u64(), committed: kind == 2 };
@@ -266,9 +266,9 @@ fn put_id(bytes: &mut Vec<u8>, id: Option<&LogId>) {
 }
 
 fn get_id(bytes: &mut &[u8]) -> Option<LogId> {
-    let is_there = bytes.get_u8() != 0;
+    let is_present = bytes.get_u8() != 0;
     let id = log_id(bytes.get_u64(), bytes.get_u64());
-    is_there.then_some(id)
+    is_present.then_some(id)
 }
 
 #[cfg(test)]
@@ -284,31 +284,31 @@ mod tests {
     }
 
     fn sample() -> (Header, LogMetadata, Vec<u8>) {
-        let behind = Some(SegmentPosition { number: 7, end: 5_000, chain: 0xabcd });
+        let predecessor = Some(SegmentPosition { number: 7, end: 5_000, chain: 0xabcd });
         let vote = proto::Vote { term: 3, node_id: 5, committed: true };
         let purged = Some(log_id(1, 2));
         let header = Header {
             number: 9,
-            behind,
+            predecessor,
             before: Some(log_id(1, 4)),
-            facts: LogMetadata { purged, ..LogMetadata::default() },
+            metadata: LogMetadata { purged, ..LogMetadata::default() },
         };
-        let facts = LogMetadata {
+        let metadata = LogMetadata {
             vote: Some(vote_from_stored(&vote)),
             committed: Some(log_id(1, 4)),
             purged,
         };
         let mut bytes = header.encode();
-        let mut chain = put_noted(&mut bytes, header.chain(), &facts);
+        let mut chain = put_metadata_record(&mut bytes, header.chain(), &metadata);
         for index in 5..=7 {
             chain = put_entry(&mut bytes, chain, &entry(index));
         }
-        (header, facts, bytes)
+        (header, metadata, bytes)
     }
 
     #[test]
     fn written_records_are_read_back_up_to_a_limit() {
-        let (header, facts, bytes) = sample();
+        let (header, metadata, bytes) = sample();
         assert_eq!(Header::decode(&bytes).unwrap(), Some(header));
         let bytes = Bytes::from(bytes);
         let all = scan(&bytes, &header, u32::MAX);
@@ -316,30 +316,30 @@ mod tests {
             (all.end as usize, all.last, all.starts.len()),
             (bytes.len(), Some(log_id(2, 7)), 3)
         );
-        assert_eq!(all.facts, facts);
+        assert_eq!(all.metadata, metadata);
         let second = bytes.slice(all.starts[1] as usize..);
         assert_eq!(decode(&entry_of(&second).unwrap()).unwrap(), entry(6));
         let cut = scan(&bytes, &header, all.starts[2]);
         assert_eq!((cut.end, cut.last), (all.starts[2], Some(log_id(2, 6))));
         assert_eq!(scan(&bytes, &header, all.starts[2] - 1).end, all.starts[1]);
-        assert_eq!(scan(&bytes, &header, 0).facts, header.facts);
+        assert_eq!(scan(&bytes, &header, 0).metadata, header.metadata);
     }
 
     #[test]
     fn every_flipped_bit_ends_the_log_before_its_record() {
         let (header, _, bytes) = sample();
-        let whole = scan(&bytes.clone().into(), &header, u32::MAX);
+        let complete = scan(&bytes.clone().into(), &header, u32::MAX);
         for bit in HEADER_BYTES * 8..bytes.len() * 8 {
-            let mut damaged = bytes.clone();
-            damaged[bit / 8] ^= 1 << (bit % 8);
-            let found = scan(&damaged.into(), &header, u32::MAX);
+            let mut corrupt = bytes.clone();
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            let found = scan(&corrupt.into(), &header, u32::MAX);
             assert!(found.end as usize <= bit / 8, "bit {bit}");
-            assert_eq!(found.starts, whole.starts[..found.starts.len()]);
+            assert_eq!(found.starts, complete.starts[..found.starts.len()]);
         }
         for bit in 0..(HEADER_BODY_BYTES + CHECKSUM_BYTES) * 8 {
-            let mut damaged = bytes.clone();
-            damaged[bit / 8] ^= 1 << (bit % 8);
-            assert!(Header::decode(&damaged).is_err(), "bit {bit} of the header");
+            let mut corrupt = bytes.clone();
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            assert!(Header::decode(&corrupt).is_err(), "bit {bit} of the header");
         }
         assert_eq!(Header::decode(&[0; HEADER_BYTES]), Ok(None));
     }

@@ -44,7 +44,7 @@ pub(super) fn load(folder: &Path) -> Result<Files, StoreError> {
         }
     }
     files.drop_unless_reached(0);
-    files.facts = files.newest_facts();
+    files.metadata = files.newest_metadata();
     Ok(files)
 }
 
@@ -53,16 +53,20 @@ impl Files {
     /// log.
     fn add_older(&mut self, header: Header, file: &LogFile) -> Result<bool, StoreError> {
         self.drop_unless_reached(header.number);
-        let next = self.live.front().map(|next| next.header.behind);
-        let place = next.map(|behind| behind.filter(|place| place.number == header.number));
-        if place == Some(None) || place.is_some() && self.begins() {
+        let next = self.live.front().map(|next| next.header.predecessor);
+        let position =
+            next.map(|predecessor| predecessor.filter(|position| position.number == header.number));
+        if position == Some(None) || position.is_some() && self.begins() {
             // The segment was purged or truncated away.
             return Ok(false);
         }
         let bytes = file.read_up_to(u32::MAX)?;
         let mut records =
-            scan(&bytes, &header, place.flatten().map_or(u32::MAX, |place| place.end));
-        if place.flatten().is_some_and(|place| place != records.place(header.number)) {
+            scan(&bytes, &header, position.flatten().map_or(u32::MAX, |position| position.end));
+        if position
+            .flatten()
+            .is_some_and(|position| position != records.end_position(header.number))
+        {
             self.drop_live();
             records = scan(&bytes, &header, u32::MAX);
         }
@@ -72,15 +76,15 @@ impl Files {
 
     /// Whether nothing before the oldest segment is needed.
     fn begins(&self) -> bool {
-        let purged = self.newest_facts().purged;
-        self.live.front().is_none_or(|first| Segment::begins_the_log(&first.header, purged))
+        let purged = self.newest_metadata().purged;
+        self.live.front().is_none_or(|first| Segment::is_log_start(&first.header, purged))
     }
 
     /// Drops the collected segments if their predecessor is missing. All remaining segments are
     /// older than `number`.
     fn drop_unless_reached(&mut self, number: u64) {
-        let behind = self.live.front().and_then(|first| first.header.behind);
-        if behind.is_some_and(|place| place.number > number) && !self.begins() {
+        let predecessor = self.live.front().and_then(|first| first.header.predecessor);
+        if predecessor.is_some_and(|position| position.number > number) && !self.begins() {
             self.drop_live();
         }
     }
@@ -91,8 +95,8 @@ impl Files {
         self.unused.extend(dropped.into_iter().map(|segment| segment.file));
     }
 
-    fn newest_facts(&self) -> LogMetadata {
-        self.live.back().map_or_else(LogMetadata::default, |newest| newest.records.facts)
+    fn newest_metadata(&self) -> LogMetadata {
+        self.live.back().map_or_else(LogMetadata::default, |newest| newest.records.metadata)
     }
 }
 

@@ -31,7 +31,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use self::files::Files;
-pub(super) use self::rows::{SegmentRows, WholeSegment};
+pub(super) use self::rows::{ExpectedSegment, SegmentRows};
 use self::segment::Segment;
 use self::spare::Spares;
 use super::directory::sync_directory;
@@ -61,7 +61,7 @@ struct Written {
 }
 
 impl Segments {
-    /// Loads the log from a directory, which is created if missing. Call [`Self::settle`] before
+    /// Loads the log from a directory, which is created if missing. Call [`Self::make_durable`] before
     /// anything relies on the log.
     ///
     /// # Errors
@@ -93,8 +93,8 @@ impl Segments {
     }
 
     /// Sets the metadata of a new log. It reaches the disk with the next write.
-    pub(super) fn begin_with(&self, facts: LogMetadata) {
-        self.files().facts = facts;
+    pub(super) fn begin_with(&self, metadata: LogMetadata) {
+        self.files().metadata = metadata;
     }
 
     /// Returns the log's metadata, and its first and last entries.
@@ -108,9 +108,9 @@ impl Segments {
     /// A segment file could not be created.
     pub(super) fn write(&self, write: &LogWrite<'_>) -> Result<(), StoreError> {
         let mut files = self.files();
-        let facts = write.facts(&files.facts);
-        if facts != files.facts {
-            files.note(facts)?;
+        let metadata = write.metadata(&files.metadata);
+        if metadata != files.metadata {
+            files.record(metadata)?;
         }
         for entry in write.entries {
             files.append(entry)?;
@@ -124,7 +124,7 @@ impl Segments {
     /// # Errors
     /// The disk failed.
     pub(super) fn truncate(&self, last: Option<LogId>) -> Result<(), StoreError> {
-        self.hand_over()?;
+        self.write_buffered()?;
         self.files().truncate(last)
     }
 
@@ -133,7 +133,7 @@ impl Segments {
     /// # Errors
     /// The queued records could not be written.
     pub(super) fn rows(&self, start: u64, end: u64) -> Result<SegmentRows, StoreError> {
-        self.hand_over()?;
+        self.write_buffered()?;
         Ok(self.files().rows(start, end))
     }
 
@@ -141,11 +141,11 @@ impl Segments {
     ///
     /// # Errors
     /// The queued records could not be written.
-    pub(super) fn whole(&self) -> Result<Vec<WholeSegment>, StoreError> {
-        let whole = self.files().live.iter().map(WholeSegment::of).collect();
+    pub(super) fn expected_segments(&self) -> Result<Vec<ExpectedSegment>, StoreError> {
+        let expected = self.files().live.iter().map(ExpectedSegment::of).collect();
         // The order matters: entries appended in between would be queued and not yet on the disk.
-        self.hand_over()?;
-        Ok(whole)
+        self.write_buffered()?;
+        Ok(expected)
     }
 
     /// Returns the index and record size of each entry in the log.
@@ -157,7 +157,7 @@ impl Segments {
     ///
     /// # Errors
     /// The disk failed. No later write will become durable.
-    pub(super) fn hand_over(&self) -> Result<(), StoreError> {
+    pub(super) fn write_buffered(&self) -> Result<(), StoreError> {
         self.write_queued().map(drop).map_err(StoreError::Flush)
     }
 

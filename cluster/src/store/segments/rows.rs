@@ -74,7 +74,7 @@ impl SegmentRows {
 }
 
 /// A segment with its expected content.
-pub(in crate::store) struct WholeSegment {
+pub(in crate::store) struct ExpectedSegment {
     file: LogFile,
     header: Header,
     end: SegmentPosition,
@@ -82,12 +82,12 @@ pub(in crate::store) struct WholeSegment {
     _reader: Arc<()>,
 }
 
-impl WholeSegment {
+impl ExpectedSegment {
     pub(super) fn of(segment: &Segment) -> Self {
         Self {
             file: segment.file.clone(),
             header: segment.header,
-            end: segment.records.place(segment.header.number),
+            end: segment.records.end_position(segment.header.number),
             entries: segment.records.starts.len(),
             _reader: segment.readers.clone(),
         }
@@ -100,11 +100,11 @@ impl WholeSegment {
     pub(in crate::store) fn check(&self) -> Result<(u64, u64), StoreError> {
         let bytes = self.file.read_up_to(self.end.end)?;
         if Header::decode(&bytes) != Ok(Some(self.header)) {
-            return Err(self.file.damaged(0));
+            return Err(self.file.corrupt(0));
         }
         let records = scan(&bytes, &self.header, self.end.end);
-        if records.place(self.header.number) != self.end {
-            return Err(self.file.damaged(records.end));
+        if records.end_position(self.header.number) != self.end {
+            return Err(self.file.corrupt(records.end));
         }
         Ok((self.entries as u64, bytes.len() as u64))
     }

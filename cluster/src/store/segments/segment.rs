@@ -48,8 +48,8 @@ impl Segment {
     }
 
     /// Whether every entry before the segment is purged.
-    pub(super) fn begins_the_log(header: &Header, purged: Option<LogId>) -> bool {
-        header.before.is_none_or(|id| id.index < first_behind(purged))
+    pub(super) fn is_log_start(header: &Header, purged: Option<LogId>) -> bool {
+        header.before.is_none_or(|id| id.index < first_index_after(purged))
     }
 }
 
@@ -73,7 +73,7 @@ impl LogFile {
     }
 
     /// Returns the error for a corrupt record at offset `at`.
-    pub(super) fn damaged(&self, at: u32) -> StoreError {
+    pub(super) fn corrupt(&self, at: u32) -> StoreError {
         let reason = format!("{} is damaged at byte {at}", self.path.display());
         StoreError::Decode { what: "log", reason }
     }
@@ -102,6 +102,6 @@ pub(super) fn remove(path: &Path) {
 }
 
 /// Returns the first index after the purged position.
-pub(super) fn first_behind(purged: Option<LogId>) -> u64 {
+pub(super) fn first_index_after(purged: Option<LogId>) -> u64 {
     purged.map_or(0, |id| id.index.saturating_add(1))
 }

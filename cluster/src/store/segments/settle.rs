@@ -23,7 +23,7 @@ impl Segments {
     ///
     /// # Errors
     /// The disk failed.
-    pub(in crate::store) fn settle(&self, synced_end: u64) -> Result<(), StoreError> {
+    pub(in crate::store) fn make_durable(&self, synced_end: u64) -> Result<(), StoreError> {
         let mut files = self.files();
         let has_synced =
             |segment: &Segment| segment.first().is_some_and(|first| first < synced_end);

@@ -27,7 +27,7 @@ impl Segments {
 /// Opens the log and makes it durable, as a node does at startup.
 fn start(folder: &Path) -> Segments {
     let segments = Segments::open(folder).unwrap();
-    segments.settle(0).unwrap();
+    segments.make_durable(0).unwrap();
     segments
 }
 
@@ -164,11 +164,11 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
                     segments.sync().unwrap();
                     known.synced(&segments);
                 }
-                3 => segments.hand_over().unwrap(),
+                3 => segments.write_buffered().unwrap(),
                 4 => {
                     (segments, folder) = crashed(&segments, &known, &mut random);
                     known.log = everything(&segments);
-                    known.purged = segments.ends().facts.purged;
+                    known.purged = segments.ends().metadata.purged;
                     known.synced(&segments);
                 }
                 _ => {
@@ -193,7 +193,7 @@ fn crashed(
     random: &mut fastrand::Rng,
 ) -> (Segments, TempDir) {
     if random.bool() {
-        segments.hand_over().unwrap();
+        segments.write_buffered().unwrap();
     }
     let left = tempfile::tempdir().unwrap();
     copy(&segments.folder, left.path());
@@ -201,7 +201,7 @@ fn crashed(
         lose_power(left.path(), known.disk.path(), random);
     }
     let found = start(left.path());
-    let purged = found.ends().facts.purged;
+    let purged = found.ends().metadata.purged;
     let log = everything(&found);
     assert!(purged >= known.synced_purged);
     assert!(purged.is_none_or(|id| known.ever_purged.contains(&id)));
@@ -277,7 +277,7 @@ fn records_cut_off_by_a_crash_reappear_only_if_all_earlier_records_are_rewritten
         segments.sync().unwrap();
         segments.files().live[0].file.file.write_all_at(&[0; 100], at).unwrap();
         let segments = start(folder.path());
-        assert_eq!((everything(&segments).len(), segments.ends().facts.purged), (10, None));
+        assert_eq!((everything(&segments).len(), segments.ends().metadata.purged), (10, None));
         append(&segments, &[entry(term, 11)]);
         segments.sync().unwrap();
         let found = start(folder.path());
@@ -286,7 +286,7 @@ fn records_cut_off_by_a_crash_reappear_only_if_all_earlier_records_are_rewritten
         let back = (7, Some(log_id(1, 5)));
         let gone = (11, None);
         let expected = if term == 1 { back } else { gone };
-        assert_eq!((everything(&found).len(), found.ends().facts.purged), expected);
+        assert_eq!((everything(&found).len(), found.ends().metadata.purged), expected);
     }
 }
 
@@ -304,7 +304,7 @@ fn log_starts_after_the_purged_position_if_only_the_header_reached_the_disk() {
     let file = fs::OpenOptions::new().write(true).open(path).unwrap();
     file.write_all_at(&vec![0; end as usize - 4096], 4096).unwrap();
     let found = start(folder.path());
-    assert_eq!(found.ends().facts.purged, Some(log_id(1, 50)));
+    assert_eq!(found.ends().metadata.purged, Some(log_id(1, 50)));
     append(&found, &[entry(1, 51)]);
     assert_eq!(everything(&found), [entry(1, 51)]);
 }
@@ -316,19 +316,19 @@ fn every_flipped_bit_of_the_log_is_found_by_reading_all_of_it() {
     append(&segments, &(1..=60).map(|index| entry(1, index)).collect::<Vec<_>>());
     segments.write(&LogWrite { committed: Some(log_id(1, 50)), ..LogWrite::default() }).unwrap();
     segments.sync().unwrap();
-    let whole = segments.whole().unwrap();
-    let entries: u64 = whole.iter().map(|segment| segment.check().unwrap().0).sum();
-    assert!(whole.len() >= 2 && entries == 60);
+    let expected = segments.expected_segments().unwrap();
+    let entries: u64 = expected.iter().map(|segment| segment.check().unwrap().0).sum();
+    assert!(expected.len() >= 2 && entries == 60);
     let (path, end) = segments.tail();
-    let sound = fs::read(&path).unwrap();
+    let intact = fs::read(&path).unwrap();
     // The rest of the header's sector is unused.
     for at in (0..100).chain(4096..end as usize) {
         let file = fs::OpenOptions::new().write(true).open(&path).unwrap();
-        file.write_all_at(&[sound[at] ^ (1 << (at % 8))], at as u64).unwrap();
-        assert!(whole.last().unwrap().check().is_err(), "byte {at}");
-        file.write_all_at(&[sound[at]], at as u64).unwrap();
+        file.write_all_at(&[intact[at] ^ (1 << (at % 8))], at as u64).unwrap();
+        assert!(expected.last().unwrap().check().is_err(), "byte {at}");
+        file.write_all_at(&[intact[at]], at as u64).unwrap();
     }
-    assert!(whole.last().unwrap().check().is_ok());
+    assert!(expected.last().unwrap().check().is_ok());
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn log_passes_verification_while_it_grows() {
             }
         });
         while !growing.is_finished() {
-            for segment in segments.whole().unwrap() {
+            for segment in segments.expected_segments().unwrap() {
                 segment.check().unwrap();
             }
         }
@@ -361,13 +361,13 @@ fn truncated_entries_do_not_reappear_if_a_header_is_corrupt() {
     segments.sync().unwrap();
     let (path, _) = segments.tail();
     drop(segments);
-    let sound = fs::read(&path).unwrap();
+    let intact = fs::read(&path).unwrap();
     for at in 0..100 {
-        let mut damaged = sound.clone();
-        damaged[at] ^= 1 << (at % 8);
-        fs::write(&path, damaged).unwrap();
-        let refused = Segments::load(folder.path()).err().unwrap().to_string();
-        assert!(refused.contains("corrupt"), "{refused}");
+        let mut corrupt = intact.clone();
+        corrupt[at] ^= 1 << (at % 8);
+        fs::write(&path, corrupt).unwrap();
+        let error = Segments::load(folder.path()).err().unwrap().to_string();
+        assert!(error.contains("corrupt"), "{error}");
     }
 }
 
@@ -421,5 +421,5 @@ fn failed_write_makes_everything_after_it_fail() {
     segments.files().live.back_mut().unwrap().file.file = read_only;
     append(&segments, &[entry(1, 2)]);
     assert!(segments.sync().unwrap_err().contains("could not write the log"));
-    assert!(segments.sync().is_err() && segments.hand_over().is_err());
+    assert!(segments.sync().is_err() && segments.write_buffered().is_err());
 }

@@ -83,7 +83,7 @@ impl SnapshotData {
                 };
                 let file =
                     write.await.map_err(|_| StoreError::Panicked("the snapshot writer"))??;
-                snapshots.kept_log.note_snapshot(file.bytes());
+                snapshots.kept_log.record_snapshot(file.bytes());
                 Ok(file)
             }
         }
@@ -100,7 +100,7 @@ impl SnapshotData {
 pub(crate) struct SnapshotBuilder {
     held: HeldSnapshot,
     persistence: Arc<Persistence>,
-    pace: FlushMode,
+    flush_mode: FlushMode,
     /// Dropped last, so that a task that waits for all builders finds the store released.
     _building: TaskTrackerToken,
 }
@@ -110,12 +110,12 @@ impl SnapshotBuilder {
         core: &Arc<Core>,
         persistence: &Arc<Persistence>,
         snapshots: &Arc<SnapshotWork>,
-        pace: FlushMode,
+        flush_mode: FlushMode,
     ) -> Self {
         Self {
             held: HeldSnapshot::take(core, snapshots),
             persistence: persistence.clone(),
-            pace,
+            flush_mode,
             _building: snapshots.builders.token(),
         }
     }
@@ -127,7 +127,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotData>, io::Error> {
         let HeldSnapshot { core, view, .. } = &self.held;
         core.check(
-            persisted_up_to(core, &self.persistence, view.applied_index(), self.pace).await,
+            persisted_up_to(core, &self.persistence, view.applied_index(), self.flush_mode).await,
         )?;
         let snapshot = SnapshotData::Held(self.held.clone());
         Ok(openraft::storage::Snapshot { meta: snapshot.meta()?, snapshot })

@@ -62,7 +62,7 @@ impl SnapshotFile {
                 bytes += (key.len() + value.len()) as u64;
                 // The log grows while the file is written, and the receiver will need these
                 // entries. So the log's allowance grows with the file.
-                work.kept_log.note_snapshot(bytes);
+                work.kept_log.record_snapshot(bytes);
                 writer.add(family, key, value)
             })?;
         }

@@ -55,7 +55,7 @@ fn check_format(header: &proto::SnapshotHeader) -> Result<(), StoreError> {
 pub(super) struct BlockWriter<W> {
     to: W,
     /// The destination's name in error messages.
-    place: PathBuf,
+    destination: PathBuf,
     hasher: blake3::Hasher,
     block: Vec<u8>,
     family: Family,
@@ -64,10 +64,10 @@ pub(super) struct BlockWriter<W> {
 
 impl<W: Write> BlockWriter<W> {
     /// Creates a writer positioned at the first block.
-    pub(super) fn new(to: W, place: &Path) -> Self {
+    pub(super) fn new(to: W, destination: &Path) -> Self {
         Self {
             to,
-            place: place.to_owned(),
+            destination: destination.to_owned(),
             hasher: blake3::Hasher::new(),
             block: Vec::with_capacity(BLOCK_BYTES),
             family: Family::Records,
@@ -124,7 +124,7 @@ impl<W: Write> BlockWriter<W> {
 
     fn put(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         self.hasher.update(bytes);
-        self.to.write_all(bytes).map_err(StoreError::file("write", &self.place))
+        self.to.write_all(bytes).map_err(StoreError::file("write", &self.destination))
     }
 
     /// Writes the last block and the trailer, and returns the writer.
@@ -135,7 +135,7 @@ impl<W: Write> BlockWriter<W> {
         self.put(&rows)?;
         self.hasher.update(region);
         let hash = self.hasher.finalize();
-        self.to.write_all(hash.as_bytes()).map_err(StoreError::file("write", &self.place))?;
+        self.to.write_all(hash.as_bytes()).map_err(StoreError::file("write", &self.destination))?;
         Ok(self.to)
     }
 }
@@ -237,7 +237,7 @@ impl<R: Read> SnapshotReader<R> {
     /// The input doesn't start with a snapshot header, or its format is newer than this build supports.
     pub(crate) fn read(mut file: R) -> Result<Self, StoreError> {
         let mut region = vec![0; HEADER_REGION_BYTES];
-        file.read_exact(&mut region).map_err(|error| damaged(&format!("header: {error}")))?;
+        file.read_exact(&mut region).map_err(|error| corrupt(&format!("header: {error}")))?;
         let length = read_u32(&region, MAGIC.len()).unwrap_or(0) as usize;
         let body_start = MAGIC.len() + 4;
         let checksum_at = body_start.saturating_add(length);
@@ -246,10 +246,10 @@ impl<R: Read> SnapshotReader<R> {
         }
         let checksum = region.get(..checksum_at).map(crc32c::crc32c);
         if checksum.is_none() || read_u32(&region, checksum_at) != checksum {
-            return Err(damaged("its header is invalid"));
+            return Err(corrupt("its header is invalid"));
         }
         let header = proto::SnapshotHeader::decode(&region[body_start..checksum_at])
-            .map_err(|error| damaged(&format!("header: {error}")))?;
+            .map_err(|error| corrupt(&format!("header: {error}")))?;
         check_format(&header)?;
         Ok(Self { file, header, region })
     }
@@ -276,14 +276,14 @@ impl<R: Read> SnapshotReader<R> {
             let mut rest = &block[..];
             while !rest.is_empty() {
                 let (key, value) =
-                    take_row(&mut rest).ok_or_else(|| damaged("a row is truncated"))?;
+                    take_row(&mut rest).ok_or_else(|| corrupt("a row is truncated"))?;
                 let space = key
                     .first()
                     .and_then(|byte| Space::from_byte(*byte))
                     .filter(|space| space.family() == family)
-                    .ok_or_else(|| damaged("a row's key space does not belong to its family"))?;
+                    .ok_or_else(|| corrupt("a row's key space does not belong to its family"))?;
                 if last.as_ref().is_some_and(|(f, k)| (*f, k.as_slice()) >= (family, key)) {
-                    return Err(damaged("its rows are out of order"));
+                    return Err(corrupt("its rows are out of order"));
                 }
                 visit(family, space, key, value)?;
                 sums.add(space, &key[1..], value);
@@ -300,9 +300,9 @@ impl<R: Read> SnapshotReader<R> {
         }
         self.check_trailer(hasher, rows)?;
         let wanted: StateHash = peat_gateway_state::codec::decode(&self.header.state_hash)
-            .map_err(|reason| damaged(&format!("state hash: {reason}")))?;
+            .map_err(|reason| corrupt(&format!("state hash: {reason}")))?;
         if wanted.digest() != sums.digest() {
-            return Err(damaged("its rows don't match its state hash"));
+            return Err(corrupt("its rows don't match its state hash"));
         }
         Ok(())
     }
@@ -319,16 +319,16 @@ impl<R: Read> SnapshotReader<R> {
             return Ok(None);
         }
         if length > BLOCK_BYTES_MAX {
-            return Err(damaged("a block is too long"));
+            return Err(corrupt("a block is too long"));
         }
         self.fill(&mut head[4..])?;
-        let family = family_of(head[4]).ok_or_else(|| damaged("a block has an unknown family"))?;
+        let family = family_of(head[4]).ok_or_else(|| corrupt("a block has an unknown family"))?;
         let mut block = vec![0; length];
         self.fill(&mut block)?;
         let mut checksum = [0; 4];
         self.fill(&mut checksum)?;
         if crc32c::crc32c_append(crc32c::crc32c(&head), &block).to_be_bytes() != checksum {
-            return Err(damaged("a block's checksum is wrong"));
+            return Err(corrupt("a block's checksum is wrong"));
         }
         hasher.update(&head).update(&block).update(&checksum);
         Ok(Some((family, block)))
@@ -339,19 +339,19 @@ impl<R: Read> SnapshotReader<R> {
         self.fill(&mut trailer)?;
         hasher.update(&trailer[..8]).update(&self.region);
         if rows.to_be_bytes() != trailer[..8] || rows != self.header.rows {
-            return Err(damaged("rows are missing"));
+            return Err(corrupt("rows are missing"));
         }
         if hasher.finalize().as_bytes()[..] != trailer[8..] {
-            return Err(damaged("its hash is wrong"));
+            return Err(corrupt("its hash is wrong"));
         }
         match self.file.read(&mut [0]) {
             Ok(0) => Ok(()),
-            _ => Err(damaged("it has trailing bytes")),
+            _ => Err(corrupt("it has trailing bytes")),
         }
     }
 
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), StoreError> {
-        self.file.read_exact(bytes).map_err(|error| damaged(&error.to_string()))
+        self.file.read_exact(bytes).map_err(|error| corrupt(&error.to_string()))
     }
 }
 
@@ -368,7 +368,7 @@ fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_be_bytes(bytes.get(at..at.checked_add(4)?)?.try_into().ok()?))
 }
 
-fn damaged(reason: &str) -> StoreError {
+fn corrupt(reason: &str) -> StoreError {
     StoreError::Snapshot(format!("it is corrupt: {reason}"))
 }
 

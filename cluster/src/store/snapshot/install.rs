@@ -63,7 +63,7 @@ pub(in crate::store) async fn install(
     drop_generation(&core.database, old_generation)?;
     drop(replacing);
     // The log is purged up to here next, and consensus waits for that.
-    persisted_up_to(core, persistence, applied, FlushMode::AtOnce).await
+    persisted_up_to(core, persistence, applied, FlushMode::Immediate).await
 }
 
 /// Switches the state to the new generation in a single write. Durable on return.

@@ -43,7 +43,7 @@ struct LoadedRows {
     generation: u64,
     installed: AtomicBool,
     /// Prevents other snapshots from loading, because they would all use the same next generation.
-    _alone: OwnedMutexGuard<()>,
+    _exclusive: OwnedMutexGuard<()>,
 }
 
 impl LoadedSnapshot {
@@ -61,7 +61,7 @@ impl LoadedSnapshot {
             core: core.clone(),
             generation: core.view().position().generation + 1,
             installed: AtomicBool::new(false),
-            _alone: alone,
+            _exclusive: alone,
         };
         let snapshots = snapshots.clone();
         let loading = blocking(move || {

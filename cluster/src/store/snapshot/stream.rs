@@ -32,12 +32,12 @@ pub(in crate::store) fn stream(
         })?;
     }
     let region = header_region(&header)?;
-    let place = Path::new("the stream");
-    to.write_all(&region).map_err(StoreError::file("write", place))?;
-    let mut blocks = BlockWriter::new(to, place);
+    let destination = Path::new("the stream");
+    to.write_all(&region).map_err(StoreError::file("write", destination))?;
+    let mut blocks = BlockWriter::new(to, destination);
     for family in Family::ALL {
         view.each_row(family, |key, value| blocks.add(family, key, value))?;
     }
     let to = blocks.end(&region)?;
-    to.flush().map_err(StoreError::file("write", place))
+    to.flush().map_err(StoreError::file("write", destination))
 }

@@ -53,7 +53,7 @@ async fn kill_nine_never_loses_an_acknowledged_entry_or_vote() {
         });
         if round == KILLS - 1 {
             // On a slow disk, every earlier child may have been killed before its first vote.
-            votes.recv_timeout(crate::support::PATIENCE).expect("the child saves a vote");
+            votes.recv_timeout(crate::support::WAIT_TIMEOUT).expect("the child saves a vote");
         }
         std::thread::sleep(Duration::from_millis(random.u64(150..450)));
         child.kill().unwrap();
@@ -94,24 +94,25 @@ async fn write_until_killed(data: &std::path::Path) {
     let mut next = last_index(&mut log).await.unwrap_or(0) + 1;
     let mut reader = log.get_log_reader().await;
     let mut term = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
-    let behind = reader.try_get_log_entries(store.view().applied_index() + 1..next).await.unwrap();
-    apply(&mut machine, behind).await;
+    let unapplied =
+        reader.try_get_log_entries(store.view().applied_index() + 1..next).await.unwrap();
+    apply(&mut machine, unapplied).await;
     let mut random = fastrand::Rng::with_seed(next);
     // The lock is taken per line: the harness writes to the same pipe.
-    let say = |text: String| std::io::stdout().lock().write_all(text.as_bytes()).unwrap();
-    say("\n".to_owned());
+    let report = |text: String| std::io::stdout().lock().write_all(text.as_bytes()).unwrap();
+    report("\n".to_owned());
     loop {
         let count = random.u64(1..=20);
         append(&mut log, (next..next + count).map(blank)).await;
         next += count;
-        say(format!("entry {} .\n", next - 1));
+        report(format!("entry {} .\n", next - 1));
         let start = store.view().applied_index() + 1;
         apply(&mut machine, (start..next).map(blank)).await;
         match random.u64(..10) {
             0 => {
                 term += 1;
                 log.save_vote(&vote(term, 1)).await.unwrap();
-                say(format!("vote {term} .\n"));
+                report(format!("vote {term} .\n"));
             }
             1 if next > 100 => log.purge(log_id(1, next - 50)).await.unwrap(),
             2 => log.save_committed(Some(log_id(1, next - 1))).await.unwrap(),

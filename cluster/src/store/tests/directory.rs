@@ -8,7 +8,7 @@ use peat_gateway_state::command::FIRST_VERSION;
 use super::{CLUSTER, open};
 use crate::store::Store;
 
-fn refusal(path: &std::path::Path) -> String {
+fn open_error(path: &std::path::Path) -> String {
     Store::open(path).err().expect("must be rejected").to_string()
 }
 
@@ -17,10 +17,10 @@ fn a_second_user_of_the_directory_is_rejected_until_the_first_has_closed_it() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let view = store.view();
-    let error = refusal(directory.path());
+    let error = open_error(directory.path());
     assert!(error.contains("another process is using it"), "{error}");
     drop(store);
-    refusal(directory.path());
+    open_error(directory.path());
     drop(view);
     open(directory.path());
 }
@@ -30,7 +30,7 @@ fn a_newer_format_is_rejected_and_the_error_names_the_version_to_start() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path()));
     fs::write(directory.path().join("FORMAT"), "peat-gateway data directory\nformat 4\n").unwrap();
-    let error = refusal(directory.path());
+    let error = open_error(directory.path());
     assert!(error.contains("format is 4") && error.contains("newer version"), "{error}");
 }
 
@@ -53,7 +53,7 @@ fn directory_of_a_newer_cluster_is_rejected_and_one_of_this_version_is_marked() 
     assert_eq!(written(), marked, "the version was lowered");
     store.mark_version(VERSION + 1).unwrap();
     drop(store);
-    let error = refusal(directory.path());
+    let error = open_error(directory.path());
     let version = format!("its cluster has version {}", VERSION + 1);
     assert!(error.contains(&version) && error.contains("start the newer build"), "{error}");
 }
@@ -62,13 +62,13 @@ fn directory_of_a_newer_cluster_is_rejected_and_one_of_this_version_is_marked() 
 fn an_unrelated_directory_is_rejected_and_left_untouched() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("thesis.tex"), "mine").unwrap();
-    let error = refusal(directory.path());
+    let error = open_error(directory.path());
     assert!(error.contains("thesis.tex") && error.contains("empty one"), "{error}");
     fs::remove_file(directory.path().join("thesis.tex")).unwrap();
     fs::create_dir(directory.path().join("lost+found")).unwrap();
     open(directory.path());
     fs::write(directory.path().join("FORMAT"), "something").unwrap();
-    refusal(directory.path());
+    open_error(directory.path());
 }
 
 #[test]

@@ -90,7 +90,7 @@ async fn torn_tail_is_cut_and_synced_records_survive() {
     for index in 21..=30 {
         store.log().write_entries([filled(index, BYTES)].into_iter()).unwrap();
     }
-    store.hand_over_unsynced();
+    store.write_unsynced();
     for cut in [0, 1, 50, 200, 700] {
         let crashed = directory.path().join(format!("cut{cut}"));
         copy(&data, &crashed);
@@ -116,7 +116,7 @@ async fn a_corrupt_page_in_the_unsynced_tail_does_not_prevent_startup() {
     for index in 21..=30 {
         store.log().write_entries([filled(index, BYTES)].into_iter()).unwrap();
     }
-    store.hand_over_unsynced();
+    store.write_unsynced();
     let crashed = directory.path().join("crashed");
     copy(&data, &crashed);
     let log = OpenOptions::new().write(true).open(log_tail(&crashed).0).unwrap();
@@ -130,10 +130,10 @@ async fn a_directory_that_lost_a_synced_record_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
     let store = twenty_synced(&data).await;
-    let refused = |name: &str, damage: &dyn Fn(&Path)| {
+    let open_error = |name: &str, corrupt: &dyn Fn(&Path)| {
         let crashed = directory.path().join(name);
         copy(&data, &crashed);
-        damage(&crashed);
+        corrupt(&crashed);
         for attempt in 0..2 {
             match Store::open(&crashed) {
                 Err(StartError::LostSyncedRecords { found, synced: 20 }) => assert!(found < 20),
@@ -142,7 +142,7 @@ async fn a_directory_that_lost_a_synced_record_is_rejected() {
             }
         }
     };
-    refused("flipped", &|data| {
+    open_error("flipped", &|data| {
         let (path, end) = log_tail(data);
         let log = OpenOptions::new().read(true).write(true).open(&path).unwrap();
         let middle = 4096 + (end - 4096) / 2;
@@ -150,11 +150,11 @@ async fn a_directory_that_lost_a_synced_record_is_rejected() {
         log.read_exact_at(&mut byte, middle).unwrap();
         log.write_all_at(&[byte[0] ^ 0x10], middle).unwrap();
     });
-    refused("cut", &|data| lose_end(data, 3));
-    refused("without a log", &|data| {
+    open_error("cut", &|data| lose_end(data, 3));
+    open_error("without a log", &|data| {
         std::fs::remove_dir_all(data.join("log")).unwrap();
     });
-    refused("emptied", &|data| {
+    open_error("emptied", &|data| {
         std::fs::remove_dir_all(data.join("db")).unwrap();
     });
     drop(store);

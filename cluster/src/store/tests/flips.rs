@@ -22,7 +22,7 @@ const LAST: u64 = 400;
 /// The outcome of a flipped bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum FlipOutcome {
-    Refused,
+    Rejected,
     Found,
     Harmless,
 }
@@ -44,7 +44,7 @@ async fn entries(log: &mut LogStore) -> Result<Vec<Entry>, std::io::Error> {
     log.get_log_reader().await.try_get_log_entries(0..u64::MAX).await
 }
 
-async fn facts(store: &Store) -> DirectoryContents {
+async fn contents(store: &Store) -> DirectoryContents {
     let mut rows = BTreeMap::new();
     let view = store.view();
     for family in Family::ALL {
@@ -71,11 +71,11 @@ async fn original(path: &Path) -> DirectoryContents {
     let more = || (LAST / 2 + 1..=LAST).map(create_organization);
     append(&mut store.log(), more()).await;
     apply(&mut store.machine(), more()).await;
-    let facts = facts(&store).await;
-    assert_eq!(facts.entries.len() as u64, LAST);
-    store.hand_over_unsynced();
+    let expected = contents(&store).await;
+    assert_eq!(expected.entries.len() as u64, LAST);
+    store.write_unsynced();
     copy(live.path(), path);
-    facts
+    expected
 }
 
 fn files(root: &Path, of_kind: &dyn Fn(&str) -> bool) -> Vec<PathBuf> {
@@ -109,7 +109,7 @@ fn flip(path: &Path, random: &mut fastrand::Rng) -> String {
 async fn examine(path: &Path, wanted: &DirectoryContents) -> (FlipOutcome, String) {
     let store = match Store::open(path) {
         Ok(opened) => opened.store,
-        Err(error) => return (FlipOutcome::Refused, error.to_string()),
+        Err(error) => return (FlipOutcome::Rejected, error.to_string()),
     };
     // Each row must read unchanged or fail. A state at an earlier index is acceptable, because the
     // log is applied before anything is served.
@@ -137,15 +137,19 @@ async fn examine(path: &Path, wanted: &DirectoryContents) -> (FlipOutcome, Strin
                 apply(&mut store.machine(), rest).await;
             }
             assert_eq!(store.state_hash(), wanted.hash);
-            assert!(facts(&store).await.rows == wanted.rows, "harmless, but rows differ");
+            assert!(contents(&store).await.rows == wanted.rows, "harmless, but rows differ");
             (FlipOutcome::Harmless, String::new())
         }
-        Err(ScrubFailure::Damaged(what)) => (FlipOutcome::Found, what),
+        Err(ScrubFailure::Corrupt(what)) => (FlipOutcome::Found, what),
         Err(other) => panic!("the scrub neither passed nor found corruption: {other:?}"),
     }
 }
 
-async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[FlipOutcome]) {
+async fn assert_flips_are_safe(
+    kind: &str,
+    of_kind: &dyn Fn(&str) -> bool,
+    expected: &[FlipOutcome],
+) {
     let seed = std::env::var("PEAT_TEST_SEED").ok().and_then(|text| text.parse().ok());
     let seed: u64 = seed.unwrap_or_else(|| getrandom::u64().unwrap());
     let flips = std::env::var("PEAT_TEST_FLIPS").ok().and_then(|text| text.parse().ok());
@@ -162,8 +166,8 @@ async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[
         let file = &files[random.usize(..files.len())];
         let what = flip(file, &mut random);
         eprintln!("{kind}: {what}");
-        let (end, said) = examine(&path, &wanted).await;
-        eprintln!("{kind}: {end:?} {said}");
+        let (end, detail) = examine(&path, &wanted).await;
+        eprintln!("{kind}: {end:?} {detail}");
         *ends.entry(end).or_default() += 1;
         fs::remove_dir_all(&path).unwrap();
     }
@@ -175,17 +179,23 @@ async fn flips_end_well(kind: &str, of_kind: &dyn Fn(&str) -> bool, expected: &[
 
 #[tokio::test]
 async fn bit_flips_in_sst_files_are_rejected_detected_or_harmless() {
-    flips_end_well("SST files", &|name| name.ends_with(".sst"), &[FlipOutcome::Found]).await;
+    assert_flips_are_safe("SST files", &|name| name.ends_with(".sst"), &[FlipOutcome::Found]).await;
 }
 
 #[tokio::test]
 async fn bit_flips_in_the_log_are_rejected_or_harmless() {
-    flips_end_well("log", &|name| name.ends_with(".segment"), &[FlipOutcome::Refused]).await;
+    assert_flips_are_safe("log", &|name| name.ends_with(".segment"), &[FlipOutcome::Rejected])
+        .await;
 }
 
 #[tokio::test]
 async fn bit_flips_in_the_manifest_are_rejected_or_harmless() {
-    flips_end_well("manifest", &|name| name.starts_with("MANIFEST"), &[FlipOutcome::Refused]).await;
+    assert_flips_are_safe(
+        "manifest",
+        &|name| name.starts_with("MANIFEST"),
+        &[FlipOutcome::Rejected],
+    )
+    .await;
 }
 
 /// Returns the record ends in the first block of a file in RocksDB's log format. A flipped length
@@ -216,13 +226,13 @@ async fn a_truncated_manifest_is_rejected_or_harmless() {
         let file = path.join("db").join(manifest.file_name().unwrap());
         fs::write(file, &bytes[..end]).unwrap();
         eprintln!("manifest: {end} of {} bytes", bytes.len());
-        let (found, said) = examine(&path, &wanted).await;
-        eprintln!("manifest: {found:?} {said}");
+        let (found, detail) = examine(&path, &wanted).await;
+        eprintln!("manifest: {found:?} {detail}");
         *ends.entry(found).or_insert(0) += 1;
     }
     eprintln!("manifest: {ends:?}");
     assert!(
-        ends.contains_key(&FlipOutcome::Refused) && ends.contains_key(&FlipOutcome::Harmless),
+        ends.contains_key(&FlipOutcome::Rejected) && ends.contains_key(&FlipOutcome::Harmless),
         "{ends:?}"
     );
 }
@@ -259,15 +269,15 @@ async fn flipped_manifest_lengths_are_rejected_or_harmless_whichever_family_was_
             flipped[begin + 5] ^= 0x40;
             fs::write(path.join("db").join(manifest.file_name().unwrap()), flipped).unwrap();
             eprintln!("{last} was flushed last; flipping the length at {begin} of {}", bytes.len());
-            let (found, said) = examine(&path, &wanted).await;
-            eprintln!("{found:?} {said}");
+            let (found, detail) = examine(&path, &wanted).await;
+            eprintln!("{found:?} {detail}");
             *ends.entry(found).or_insert(0) += 1;
             fs::remove_dir_all(&path).unwrap();
         }
         fs::remove_dir_all(&base).unwrap();
     }
     eprintln!("manifest: {ends:?}");
-    assert!(ends.contains_key(&FlipOutcome::Refused), "{ends:?}");
+    assert!(ends.contains_key(&FlipOutcome::Rejected), "{ends:?}");
 }
 
 #[tokio::test]
@@ -275,5 +285,6 @@ async fn bit_flips_in_small_files_are_rejected_or_harmless() {
     let small = |name: &str| {
         matches!(name, "CURRENT" | "FORMAT" | "synced" | "IDENTITY") || name.starts_with("OPTIONS")
     };
-    flips_end_well("small files", &small, &[FlipOutcome::Refused, FlipOutcome::Harmless]).await;
+    assert_flips_are_safe("small files", &small, &[FlipOutcome::Rejected, FlipOutcome::Harmless])
+        .await;
 }

@@ -34,10 +34,10 @@ fn create(index: u64) -> Entry {
 }
 
 /// Returns the sizes at which the first two memtables were flushed, for the voter at this position of three.
-async fn written_at(place: u64) -> [f64; 2] {
+async fn written_at(rank: u64) -> [f64; 2] {
     let data = tempfile::tempdir().unwrap();
     let store = open(data.path());
-    let others = (1..=place).chain((place..2).map(|above| u64::MAX - above));
+    let others = (1..=rank).chain((rank..2).map(|above| u64::MAX - above));
     let voters: BTreeSet<u64> = others.chain([store.identity().node_id]).collect();
     assert_eq!(voters.len(), 3);
     let members = Membership::new_with_defaults(vec![voters], []);
@@ -60,9 +60,9 @@ async fn written_at(place: u64) -> [f64; 2] {
 
 #[tokio::test]
 async fn voters_stagger_their_first_memtable_flush_and_flush_later_ones_when_full() {
-    for (place, part) in [1.0 / 3.0, 2.0 / 3.0, 1.0].into_iter().enumerate() {
-        let [first, second] = written_at(place as u64).await;
-        assert!((first - part).abs() < 0.12, "voter {place}: {first}, not {part}");
-        assert!((second - 1.0).abs() < 0.12, "voter {place}: {second}, not full");
+    for (rank, part) in [1.0 / 3.0, 2.0 / 3.0, 1.0].into_iter().enumerate() {
+        let [first, second] = written_at(rank as u64).await;
+        assert!((first - part).abs() < 0.12, "voter {rank}: {first}, not {part}");
+        assert!((second - 1.0).abs() < 0.12, "voter {rank}: {second}, not full");
     }
 }

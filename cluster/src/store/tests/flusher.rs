@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::store::flusher::{Counters, Failure, Flusher, MarkChange};
 use crate::store::synced::SyncedFile;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A flusher whose syncs each signal that they have started, then wait for the test to supply a result.
 ///
@@ -42,11 +42,18 @@ fn held() -> Held {
 }
 
 impl Held {
-    fn submit(&self, change: MarkChange, name: u64, answers: &Sender<(u64, Result<(), String>)>) {
-        let answers = answers.clone();
+    fn submit(
+        &self,
+        change: MarkChange,
+        name: u64,
+        completions: &Sender<(u64, Result<(), String>)>,
+    ) {
+        let completions = completions.clone();
         self.flusher.submit(
             change,
-            Box::new(move |result| answers.send((name, result.map_err(str::to_owned))).unwrap()),
+            Box::new(move |result| {
+                completions.send((name, result.map_err(str::to_owned))).unwrap()
+            }),
         );
     }
 
@@ -58,32 +65,32 @@ impl Held {
 #[test]
 fn append_callback_fires_only_after_the_wal_is_synced() {
     let held = held();
-    let (answer, answers) = channel();
-    held.submit(MarkChange::LogEnd(7), 1, &answer);
-    held.began.recv_timeout(PATIENCE).unwrap();
-    assert!(answers.try_recv().is_err(), "the sync has not completed");
+    let (sender, completions) = channel();
+    held.submit(MarkChange::LogEnd(7), 1, &sender);
+    held.began.recv_timeout(WAIT_TIMEOUT).unwrap();
+    assert!(completions.try_recv().is_err(), "the sync has not completed");
     assert_eq!(held.mark_on_disk(), 0, "nothing is known to be synced yet");
     held.results.send(Ok(())).unwrap();
-    assert_eq!(answers.recv_timeout(PATIENCE).unwrap(), (1, Ok(())));
+    assert_eq!(completions.recv_timeout(WAIT_TIMEOUT).unwrap(), (1, Ok(())));
     assert_eq!(held.mark_on_disk(), 7);
 }
 
 #[test]
 fn pending_jobs_share_one_sync_and_complete_in_order() {
     let held = held();
-    let (answer, answers) = channel();
-    held.submit(MarkChange::LogEnd(1), 0, &answer);
-    held.began.recv_timeout(PATIENCE).unwrap();
+    let (sender, completions) = channel();
+    held.submit(MarkChange::LogEnd(1), 0, &sender);
+    held.began.recv_timeout(WAIT_TIMEOUT).unwrap();
     for name in 1..=50 {
-        held.submit(MarkChange::LogEnd(name), name, &answer);
+        held.submit(MarkChange::LogEnd(name), name, &sender);
     }
     held.results.send(Ok(())).unwrap();
-    assert_eq!(answers.recv_timeout(PATIENCE).unwrap().0, 0);
-    held.began.recv_timeout(PATIENCE).unwrap();
-    assert!(answers.try_recv().is_err(), "the first sync began before these were queued");
+    assert_eq!(completions.recv_timeout(WAIT_TIMEOUT).unwrap().0, 0);
+    held.began.recv_timeout(WAIT_TIMEOUT).unwrap();
+    assert!(completions.try_recv().is_err(), "the first sync began before these were queued");
     held.results.send(Ok(())).unwrap();
     for name in 1..=50 {
-        assert_eq!(answers.recv_timeout(PATIENCE).unwrap(), (name, Ok(())));
+        assert_eq!(completions.recv_timeout(WAIT_TIMEOUT).unwrap(), (name, Ok(())));
     }
     assert_eq!(held.syncs.load(Ordering::SeqCst), 2);
     assert_eq!(held.mark_on_disk(), 50);
@@ -92,14 +99,14 @@ fn pending_jobs_share_one_sync_and_complete_in_order() {
 #[test]
 fn a_failed_sync_fails_all_later_jobs_and_is_never_retried() {
     let held = held();
-    let (answer, answers) = channel();
-    held.submit(MarkChange::LogEnd(3), 1, &answer);
-    held.began.recv_timeout(PATIENCE).unwrap();
+    let (sender, completions) = channel();
+    held.submit(MarkChange::LogEnd(3), 1, &sender);
+    held.began.recv_timeout(WAIT_TIMEOUT).unwrap();
     held.results.send(Err("the disk is gone".to_owned())).unwrap();
     let failed = Err("the disk is gone".to_owned());
-    assert_eq!(answers.recv_timeout(PATIENCE).unwrap(), (1, failed.clone()));
-    held.submit(MarkChange::LogEnd(4), 2, &answer);
-    assert_eq!(answers.recv_timeout(PATIENCE).unwrap(), (2, failed));
+    assert_eq!(completions.recv_timeout(WAIT_TIMEOUT).unwrap(), (1, failed.clone()));
+    held.submit(MarkChange::LogEnd(4), 2, &sender);
+    assert_eq!(completions.recv_timeout(WAIT_TIMEOUT).unwrap(), (2, failed));
     assert_eq!(held.failure.watch().borrow().as_deref(), Some("the disk is gone"));
     assert_eq!(held.mark_on_disk(), 0);
     let syncs = held.syncs.clone();

@@ -34,8 +34,8 @@ impl Store {
     }
 
     /// Passes the queued writes to the operating system without a sync.
-    pub(crate) fn hand_over_unsynced(&self) {
-        self.core.database.hand_over().unwrap();
+    pub(crate) fn write_unsynced(&self) {
+        self.core.database.write_buffered().unwrap();
     }
 
     /// Returns the entries of a range that the log still holds.
@@ -46,6 +46,6 @@ impl Store {
 
 /// Returns the database's directory and its last entry, which is durable right after a sync.
 pub(crate) fn written(database: &Database) -> (PathBuf, Option<LogId>) {
-    let last = database.log_ends().unwrap().last;
+    let last = database.log_bounds_and_metadata().unwrap().last;
     (database.db.path().to_owned(), last)
 }

@@ -17,7 +17,7 @@ const LAST: u64 = 50;
 
 /// Returns the best case after a kill: the operating system has received every write.
 fn killed(store: &Store, data: &TempDir) -> (TempDir, Store) {
-    store.hand_over_unsynced();
+    store.write_unsynced();
     let left = tempfile::tempdir().unwrap();
     copy(data.path(), left.path());
     let reopened = open(left.path());
@@ -33,8 +33,8 @@ async fn rows_lost_in_a_kill_are_reapplied_from_the_log() {
     let applied = reopened.view().applied_index();
     assert_eq!(applied, 0, "rows are written once, without a write-ahead log");
     let mut reader = reopened.log().get_log_reader().await;
-    let behind = reader.try_get_log_entries(applied + 1..).await.unwrap();
-    apply(&mut reopened.machine(), behind).await;
+    let unapplied = reader.try_get_log_entries(applied + 1..).await.unwrap();
+    apply(&mut reopened.machine(), unapplied).await;
     assert_eq!(reopened.state_hash(), store.state_hash());
 }
 
@@ -45,7 +45,7 @@ async fn a_killed_last_surviving_node_knows_what_was_acknowledged() {
     store.adopt([7; 16]).unwrap();
     populate(&store, LAST).await;
     store.log().save_committed(Some(log_id(1, LAST))).await.unwrap();
-    store.note_committed().await.unwrap();
+    store.persist_committed().await.unwrap();
     let left = tempfile::tempdir().unwrap();
     copy(data.path(), left.path());
     let directory = Directory::create(left.path()).unwrap();
@@ -72,8 +72,8 @@ async fn the_log_purges_no_entry_whose_rows_a_kill_could_lose() {
     store.core.flusher.flush(MarkChange::None).await.unwrap();
     let left = tempfile::tempdir().unwrap();
     copy(data.path(), left.path());
-    let refused = Store::open(left.path()).err().unwrap().to_string();
-    assert!(refused.contains("entry 51 is not in the log"), "{refused}");
+    let error = Store::open(left.path()).err().unwrap().to_string();
+    assert!(error.contains("entry 51 is not in the log"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -146,8 +146,8 @@ async fn foreign_and_corrupt_snapshots_are_rejected_with_the_old_state_intact() 
     assert!(error.contains("another cluster"), "{error}");
     let mut longer = bytes.clone();
     longer.push(0);
-    for damaged in [&[][..], &bytes[..100], &bytes[..bytes.len() - 1], &longer] {
-        assert!(matches!(receive(&store, damaged).await, Err(StoreError::Snapshot(_))));
+    for corrupt in [&[][..], &bytes[..100], &bytes[..bytes.len() - 1], &longer] {
+        assert!(matches!(receive(&store, corrupt).await, Err(StoreError::Snapshot(_))));
     }
     assert_eq!(store.state_hash(), hash);
     assert!(store.failure().borrow().is_none(), "a bad snapshot is the sender's failure");
@@ -164,15 +164,15 @@ async fn every_corrupt_byte_of_a_snapshot_is_detected() {
     let mut random = fastrand::Rng::with_seed(seed);
     let end = Instant::now() + Duration::from_secs(2);
     while Instant::now() < end {
-        let mut damaged = bytes.clone();
+        let mut corrupt = bytes.clone();
         // Most of the file is header padding, so pick from the rest more often.
         let from = if random.u64(..4) == 0 { 0 } else { 128 << 10 };
         let at = (from + random.u64(..bytes.len() as u64 - from)) as usize;
-        damaged[at] ^= 1 << random.u64(..8);
+        corrupt[at] ^= 1 << random.u64(..8);
         if random.u64(..3) == 0 {
-            damaged.truncate(at + 1);
+            corrupt.truncate(at + 1);
         }
-        assert!(receive(&store, &damaged).await.is_err(), "byte {at}");
+        assert!(receive(&store, &corrupt).await.is_err(), "byte {at}");
     }
 }
 

@@ -10,7 +10,7 @@ use openraft::{EntryPayload, RaftLogReader};
 
 use super::{append, copy, open};
 use crate::raft::{Entry, LogCommand};
-use crate::store::steps::{FAULT, is_planted};
+use crate::store::steps::{FAULT, is_injected};
 use crate::wire::stored::log_id;
 
 #[expect(unreachable_pub, reason = "the tests of the whole gateway use this file too")]
@@ -27,12 +27,12 @@ const FAULT_NAME: &str = "AcknowledgesFirst";
 const APART: Duration = Duration::from_millis(60);
 
 #[tokio::test]
-async fn an_append_is_answered_only_after_fdatasync_and_a_planted_fault_is_found() {
+async fn append_is_acknowledged_only_after_fdatasync_and_an_injected_fault_is_detected() {
     if let Ok(data) = std::env::var(CHILD) {
         return acknowledge(Path::new(&data)).await;
     }
     let traced = |fault| {
-        let name = "an_append_is_answered_only_after_fdatasync_and_a_planted_fault_is_found";
+        let name = "append_is_acknowledged_only_after_fdatasync_and_an_injected_fault_is_detected";
         traced(name, tempfile::tempdir().unwrap().path(), fault)
     };
     match traced(None) {
@@ -47,18 +47,18 @@ async fn an_append_is_answered_only_after_fdatasync_and_a_planted_fault_is_found
 
 /// Consensus acknowledges entries that it finds, without writing them again.
 #[tokio::test]
-async fn what_a_killed_node_had_not_synced_is_synced_before_the_next_start_tells_of_it() {
+async fn unsynced_entries_of_a_killed_node_are_synced_before_the_next_start_reports_them() {
     if let Ok(data) = std::env::var(CHILD) {
         let store = open(Path::new(&data));
         let found = store.log().get_log_reader().await.try_get_log_entries(0..u64::MAX).await;
-        return (0..found.unwrap().len()).for_each(say);
+        return (0..found.unwrap().len()).for_each(report);
     }
     let folder = tempfile::tempdir().unwrap();
     let store = open(&folder.path().join("running"));
     store.log().write_entries((0..ENTRIES).map(entry)).unwrap();
-    store.core.database.hand_over().unwrap();
+    store.core.database.write_buffered().unwrap();
     copy(&folder.path().join("running"), &folder.path().join("data"));
-    let name = "what_a_killed_node_had_not_synced_is_synced_before_the_next_start_tells_of_it";
+    let name = "unsynced_entries_of_a_killed_node_are_synced_before_the_next_start_reports_them";
     if let Some(checked) = traced(name, folder.path(), None) {
         assert_eq!(checked, Ok(ENTRIES));
     }
@@ -72,7 +72,7 @@ fn entry(number: usize) -> Entry {
     Entry { log_id: log_id(1, number as u64), payload }
 }
 
-fn say(number: usize) {
+fn report(number: usize) {
     let line = format!("acknowledged {}\n", trace::marker(number));
     std::io::Write::write_all(&mut std::io::stdout().lock(), line.as_bytes()).unwrap();
 }
@@ -82,8 +82,8 @@ async fn acknowledge(data: &Path) {
     let store = open(data);
     for number in 0..ENTRIES {
         append(&mut store.log(), [entry(number)]).await;
-        say(number);
-        if is_planted(FAULT_NAME) {
+        report(number);
+        if is_injected(FAULT_NAME) {
             tokio::time::sleep(APART).await;
         }
     }

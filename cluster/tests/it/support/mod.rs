@@ -20,7 +20,7 @@ use peat_gateway_state::{Actor, Command, Envelope, Outcome, VERSION};
 use tempfile::TempDir;
 
 /// Timeout for a condition, allowing for a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for one proposal or read.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -52,7 +52,7 @@ pub(crate) fn config(directory: &Path, address: &str, peers: &[String]) -> Clust
             election_timeout_min: Duration::from_millis(500),
             election_timeout_max: Duration::from_millis(1000),
             // A slow sync on a busy machine must not make the leader step down.
-            storage: StorageLimits { stall: PATIENCE, ..StorageLimits::default() },
+            storage: StorageLimits { stall: WAIT_TIMEOUT, ..StorageLimits::default() },
             ..Timing::default()
         },
         membership: MembershipConfig {
@@ -91,8 +91,8 @@ impl Cluster {
 
     pub(crate) async fn of_three_at(version: u16, change: impl Fn(&mut ClusterConfig)) -> Self {
         let mut cluster = Self::configured(3, change);
-        for place in 0..3 {
-            cluster.start(place).await;
+        for node_index in 0..3 {
+            cluster.start(node_index).await;
         }
         cluster.wait_ready().await;
         initialize_at(&cluster.running(), version).await;
@@ -124,33 +124,35 @@ impl Cluster {
 
     /// Configures and starts one more node, which joins through the members at these indexes.
     pub(crate) async fn join(&mut self, members: &[usize]) -> usize {
-        let join: Vec<_> =
-            members.iter().map(|place| self.configs[*place].peer_address.clone()).collect();
-        let place = self.configure_one_more(|config| config.membership.join = join.clone());
-        self.start(place).await;
-        place
+        let join: Vec<_> = members
+            .iter()
+            .map(|node_index| self.configs[*node_index].peer_address.clone())
+            .collect();
+        let node_index = self.configure_one_more(|config| config.membership.join = join.clone());
+        self.start(node_index).await;
+        node_index
     }
 
     /// Gives a node an empty data directory, as if its disk were lost.
-    pub(crate) fn wipe(&mut self, place: usize) {
+    pub(crate) fn wipe(&mut self, node_index: usize) {
         let directory = TempDir::new().unwrap();
-        self.configs[place].data_dir = directory.path().to_owned();
+        self.configs[node_index].data_dir = directory.path().to_owned();
         self.directories.push(directory);
     }
 
     /// Waits until the first running node sees a leader and exactly these numbers of voters and
     /// learners, all reachable, with no change in progress.
     pub(crate) async fn wait_members(&self, voters: usize, learners: usize) -> Vec<NodeStatus> {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + WAIT_TIMEOUT;
         loop {
             let handle = self.running().remove(0);
             let members = handle.members(Duration::from_secs(2)).await;
             let view = handle.membership();
             let have = members.iter().filter(|member| member.voter).count();
-            let answering = members.iter().all(|member| member.reachable);
+            let reachable = members.iter().all(|member| member.reachable);
             let leads = members.iter().any(|member| member.role == Role::Leader);
             let as_wanted = have == voters && members.len() == voters + learners;
-            if as_wanted && answering && leads && !view.joint {
+            if as_wanted && reachable && leads && !view.joint {
                 return members;
             }
             assert!(Instant::now() < end, "{voters} voters, {learners} learners: {members:#?}");
@@ -159,7 +161,7 @@ impl Cluster {
     }
 
     /// Requests a membership change through a node.
-    pub(crate) async fn order(
+    pub(crate) async fn change_members(
         &self,
         through: usize,
         order: MembershipOrder,
@@ -168,13 +170,13 @@ impl Cluster {
     }
 
     /// Starts a node, once its predecessor has released the data directory and the address.
-    pub(crate) async fn start(&mut self, place: usize) {
-        let end = Instant::now() + PATIENCE;
+    pub(crate) async fn start(&mut self, node_index: usize) {
+        let end = Instant::now() + WAIT_TIMEOUT;
         loop {
-            closed(&self.configs[place].data_dir).await;
-            match Node::start(self.configs[place].clone()).await {
+            closed(&self.configs[node_index].data_dir).await;
+            match Node::start(self.configs[node_index].clone()).await {
                 Ok(node) => {
-                    self.nodes[place] = Some(node);
+                    self.nodes[node_index] = Some(node);
                     return;
                 }
                 Err(error @ StartError::Listen { .. }) => {
@@ -186,21 +188,21 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn handle(&self, place: usize) -> Handle {
-        self.nodes[place].as_ref().unwrap().handle()
+    pub(crate) fn handle(&self, node_index: usize) -> Handle {
+        self.nodes[node_index].as_ref().unwrap().handle()
     }
 
     pub(crate) fn running(&self) -> Vec<Handle> {
         self.nodes.iter().flatten().map(Node::handle).collect()
     }
 
-    pub(crate) async fn stop(&mut self, place: usize) {
-        self.nodes[place].take().unwrap().stop().await;
+    pub(crate) async fn stop(&mut self, node_index: usize) {
+        self.nodes[node_index].take().unwrap().stop().await;
     }
 
     /// Stops a node as a crash would. Its tasks stop a moment later; [`closed`] waits for that.
-    pub(crate) fn kill(&mut self, place: usize) {
-        drop(self.nodes[place].take().unwrap());
+    pub(crate) fn kill(&mut self, node_index: usize) {
+        drop(self.nodes[node_index].take().unwrap());
     }
 
     pub(crate) async fn wait_ready(&self) {
@@ -242,9 +244,9 @@ impl Cluster {
 }
 
 /// Returns the error code of a rejected membership request.
-pub(crate) fn refusal_code(done: Result<MembershipChanged, MembershipError>) -> String {
+pub(crate) fn rejection_code(done: Result<MembershipChanged, MembershipError>) -> String {
     match done {
-        Err(MembershipError::Refused(refusal)) => refusal.code,
+        Err(MembershipError::Refused(rejection)) => rejection.code,
         other => panic!("not rejected: {other:?}"),
     }
 }
@@ -262,7 +264,7 @@ pub(crate) async fn wait<T, E: std::fmt::Debug>(
     what: &str,
     mut condition: impl FnMut() -> Result<T, E>,
 ) -> T {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     loop {
         match condition() {
             Ok(value) => return value,

@@ -13,7 +13,7 @@ use peat_gateway_state::command::{
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, NodeId};
 use peat_gateway_state::record::{EnrollmentPolicy, SealedSecret};
 
-use super::{SEED, SNAPSHOT_AT, SNAPSHOTS, is_true, snapshot_path};
+use super::{SEED, SNAPSHOT_AT, SNAPSHOTS, is_reference, snapshot_path};
 use crate::raft::Entry;
 use crate::store::steps;
 use crate::store::tests::{
@@ -78,7 +78,7 @@ pub(super) fn entry(index: u64) -> Entry {
 }
 
 /// Prints an acknowledgment. The lock is taken per line, because the harness writes to the same pipe.
-fn say(text: &str) {
+fn report(text: &str) {
     std::io::stdout().lock().write_all(format!("{text} .\n").as_bytes()).unwrap();
 }
 
@@ -88,15 +88,15 @@ pub(super) async fn work(data: &Path) {
     // Terminate any line that the harness has started. Without a period, that line is not an acknowledgment.
     std::io::stdout().lock().write_all(b"\n").unwrap();
     let store = open(data);
-    say(&format!("node {}", store.identity().node_id));
+    report(&format!("node {}", store.identity().node_id));
     store.adopt(CLUSTER).unwrap();
-    say("adopted");
+    report("adopted");
     drop(store);
     // Simulates a process that died while building a snapshot.
     std::fs::write(data.join("snapshots").join("99.tmp"), b"half").unwrap();
 
     let store = open(data);
-    say(&format!("opened {}", store.view().applied_index()));
+    report(&format!("opened {}", store.view().applied_index()));
     let (mut log, mut machine) = (store.log(), store.machine());
     let mut reader = log.get_log_reader().await;
     let mut term = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
@@ -107,32 +107,32 @@ pub(super) async fn work(data: &Path) {
         log.purge(log_id(1, applied)).await.unwrap();
     }
     let entries = reader.try_get_log_entries(..).await.unwrap();
-    if let Some(foreign) = entries.iter().find(|entry| !is_true(entry)) {
-        say("truncating");
+    if let Some(foreign) = entries.iter().find(|entry| !is_reference(entry)) {
+        report("truncating");
         log.truncate_after(Some(log_id(1, foreign.log_id.index - 1))).await.unwrap();
     }
     let mut next = last_index(&mut log).await.unwrap_or(0) + 1;
-    let behind = reader.try_get_log_entries(applied + 1..next).await.unwrap();
-    apply(&mut machine, behind).await;
+    let unapplied = reader.try_get_log_entries(applied + 1..next).await.unwrap();
+    apply(&mut machine, unapplied).await;
 
     for turn in 0..TURNS {
         let count = random.u64(1..=5);
         append(&mut log, (next..next + count).map(entry)).await;
         next += count;
-        say(&format!("entry {}", next - 1));
+        report(&format!("entry {}", next - 1));
         let start = store.view().applied_index() + 1;
         apply(&mut machine, (start..next).map(entry)).await;
         match turn % 6 {
             0 => {
                 term += 1;
                 log.save_vote(&vote(term, 1)).await.unwrap();
-                say(&format!("vote {term}"));
+                report(&format!("vote {term}"));
             }
             1 => {
                 let last = next + random.u64(..4);
                 append(&mut log, (next..=last).map(|index| filled(index, 90))).await;
-                say(&format!("foreign {next} {last}"));
-                say("truncating");
+                report(&format!("foreign {next} {last}"));
+                report("truncating");
                 log.truncate_after(Some(log_id(1, next - 1))).await.unwrap();
             }
             2 => log.save_committed(Some(log_id(1, next - 1))).await.unwrap(),
@@ -147,13 +147,13 @@ pub(super) async fn work(data: &Path) {
                 };
                 // Another leader's log extended further, and is truncated for the snapshot.
                 append(&mut log, (next..=index + 3).map(|index| filled(index, 90))).await;
-                say(&format!("foreign {next} {}", index + 3));
-                say("truncating");
+                report(&format!("foreign {next} {}", index + 3));
+                report("truncating");
                 log.truncate_after(Some(log_id(1, next - 1))).await.unwrap();
                 let bytes = std::fs::read(snapshot_path(&snapshots, index)).unwrap();
                 let data = snapshot::receive(&store, &bytes).await.unwrap();
                 snapshot::install(&store, data).await;
-                say(&format!("installed {index}"));
+                report(&format!("installed {index}"));
                 log.purge(log_id(1, index)).await.unwrap();
                 next = index + 1;
             }
@@ -161,7 +161,7 @@ pub(super) async fn work(data: &Path) {
     }
     drop((reader, log, machine, store));
     for (step, hits) in steps::hits() {
-        say(&format!("hits {step:?} {hits}"));
+        report(&format!("hits {step:?} {hits}"));
     }
-    say("end");
+    report("end");
 }

@@ -43,14 +43,14 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
     let rounds = number("PEAT_TEST_STEP_ROUNDS").unwrap_or(ROUNDS);
     eprintln!("seed {seed}; repeat with PEAT_TEST_SEED={seed}");
     let mut random = fastrand::Rng::with_seed(seed);
-    let truth = ReferenceLog::make().await;
+    let reference = ReferenceLog::build().await;
 
     // A first run without a kill counts how often each step is reached.
     let directory = in_memory();
     let mut ledger = Ledger::default();
-    let run = truth.run(directory.path(), random.u64(..), None, &mut ledger);
+    let run = reference.run(directory.path(), random.u64(..), None, &mut ledger);
     assert!(run.ended, "the child failed without being killed:\n{}", run.output);
-    verify::all(directory.path(), &ledger, &truth).await;
+    verify::all(directory.path(), &ledger, &reference).await;
     let missed: Vec<_> = Step::ALL.iter().filter(|step| run.hits(**step) == 0).collect();
     assert!(missed.is_empty(), "never reached, so never tested: {missed:?}");
 
@@ -62,14 +62,14 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
             let hit = 1 + random.u64(..run.hits(*step));
             let child_seed = random.u64(..);
             let mut killed =
-                truth.run(directory.path(), child_seed, Some((*step, hit)), &mut ledger);
+                reference.run(directory.path(), child_seed, Some((*step, hit)), &mut ledger);
             if killed.ended {
                 // Group commit varies, so this run reached the step less often. Kill at the first
                 // hit instead.
                 let directory = directory.path();
                 std::fs::remove_dir_all(directory).unwrap();
                 ledger = Ledger::default();
-                killed = truth.run(directory, child_seed, Some((*step, 1)), &mut ledger);
+                killed = reference.run(directory, child_seed, Some((*step, 1)), &mut ledger);
             }
             eprintln!("{step:?} at hit {hit}: {ledger:?}");
             assert!(killed.killed, "{step:?} at {hit}: not killed there:\n{}", killed.output);
@@ -79,15 +79,15 @@ async fn killed_after_any_storage_step_a_node_has_what_it_acknowledged() {
             if random.bool() {
                 let step = Step::ALL[random.usize(..Step::ALL.len())];
                 let at = Some((step, 1 + random.u64(..2)));
-                let again = truth.run(directory.path(), child_seed ^ 1, at, &mut ledger);
+                let again = reference.run(directory.path(), child_seed ^ 1, at, &mut ledger);
                 assert!(again.killed || again.ended, "then {step:?}:\n{}", again.output);
                 kills += u64::from(again.killed);
             }
-            verify::all(directory.path(), &ledger, &truth).await;
+            verify::all(directory.path(), &ledger, &reference).await;
             // A last child must be able to finish its work on the recovered directory.
-            let last = truth.run(directory.path(), child_seed ^ 2, None, &mut ledger);
+            let last = reference.run(directory.path(), child_seed ^ 2, None, &mut ledger);
             assert!(last.ended, "after {step:?}:\n{}", last.output);
-            verify::all(directory.path(), &ledger, &truth).await;
+            verify::all(directory.path(), &ledger, &reference).await;
         }
     }
     eprintln!("{kills} kills after {} different steps", Step::ALL.len());
@@ -107,7 +107,7 @@ struct ReferenceLog {
 }
 
 impl ReferenceLog {
-    async fn make() -> Self {
+    async fn build() -> Self {
         let (directory, snapshots) = (in_memory(), in_memory());
         let store = open(directory.path());
         store.adopt(super::CLUSTER).unwrap();
@@ -161,7 +161,7 @@ impl ReferenceLog {
                 }
                 [word, numbers @ .., "."] => {
                     let numbers: Vec<u64> = numbers.iter().map(|n| n.parse().unwrap()).collect();
-                    ledger.note(word, &numbers);
+                    ledger.record(word, &numbers);
                 }
                 _ => {}
             }
@@ -205,7 +205,7 @@ struct Ledger {
 }
 
 impl Ledger {
-    fn note(&mut self, word: &str, numbers: &[u64]) {
+    fn record(&mut self, word: &str, numbers: &[u64]) {
         match (word, numbers) {
             ("node", [id]) => {
                 assert!(self.node.is_none_or(|node| node == *id), "the node ID changed: {id:016x}");
@@ -230,6 +230,6 @@ impl Ledger {
 }
 
 /// Whether an entry belongs to the reference log. Another leader's entry may have the same index.
-fn is_true(entry: &Entry) -> bool {
+fn is_reference(entry: &Entry) -> bool {
     *entry == child::entry(entry.log_id.index)
 }

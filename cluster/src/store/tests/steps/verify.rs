@@ -9,7 +9,7 @@ use openraft::storage::RaftLogStorage;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::{Family, Space};
 
-use super::{Ledger, ReferenceLog, is_true};
+use super::{Ledger, ReferenceLog, is_reference};
 use crate::store::Store;
 use crate::store::layout::{Db, database_options, generation_of};
 use crate::store::tests::{CLUSTER, open, snapshot};
@@ -18,7 +18,7 @@ use crate::store::tests::{CLUSTER, open, snapshot};
 const NAMES: [&str; 6] = ["FORMAT", "LOCK", "db", "log", "snapshots", "synced"];
 
 /// Checks every acknowledgment in the ledger, and that the state matches a prefix of the log.
-pub(super) async fn all(data: &Path, ledger: &Ledger, truth: &ReferenceLog) {
+pub(super) async fn all(data: &Path, ledger: &Ledger, reference: &ReferenceLog) {
     let store = open(data);
     let identity = store.identity();
     assert!(ledger.node.is_none_or(|node| node == identity.node_id), "the node ID changed");
@@ -26,7 +26,7 @@ pub(super) async fn all(data: &Path, ledger: &Ledger, truth: &ReferenceLog) {
         assert_eq!(identity.cluster_id, Some(CLUSTER));
     }
     log_and_vote(&store, ledger).await;
-    state(&store, ledger, truth);
+    state(&store, ledger, reference);
     files(data, &store);
 }
 
@@ -48,20 +48,24 @@ async fn log_and_vote(store: &Store, ledger: &Ledger) {
     for entry in &entries {
         let index = entry.log_id.index;
         let known = ledger.entry.max(applied);
-        assert!(index > known || is_true(entry), "entry {index} differs: {ledger:?}");
+        assert!(index > known || is_reference(entry), "entry {index} differs: {ledger:?}");
     }
     if let Some((first, end)) = ledger.foreign {
-        let there = |index| entries.iter().any(|e| e.log_id.index == index && !is_true(e));
-        assert!((first..=end).all(there), "the other leader's entries are missing: {ledger:?}");
+        let has_foreign =
+            |index| entries.iter().any(|e| e.log_id.index == index && !is_reference(e));
+        assert!(
+            (first..=end).all(has_foreign),
+            "the other leader's entries are missing: {ledger:?}"
+        );
     }
     let vote = reader.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
     assert!(vote >= ledger.vote, "found vote {vote}: {ledger:?}");
 }
 
-fn state(store: &Store, ledger: &Ledger, truth: &ReferenceLog) {
+fn state(store: &Store, ledger: &Ledger, reference: &ReferenceLog) {
     let (applied, hash) = store.state_hash();
     assert!(applied >= ledger.opened_at.max(ledger.installed), "applied {applied}: {ledger:?}");
-    assert_eq!(hash, truth.hashes[applied as usize], "not the state at {applied}: {ledger:?}");
+    assert_eq!(hash, reference.hashes[applied as usize], "not the state at {applied}: {ledger:?}");
     assert_eq!(recomputed(store).digest(), hash, "the rows don't match the hash");
 }
 
