@@ -83,6 +83,8 @@ pub struct Memory {
     pub loses_answers: AtomicBool,
     /// While set, proposals and linearizable reads fail.
     pub has_no_leader: AtomicBool,
+    /// While set, proposals fail because the disk is full.
+    pub(crate) has_no_space: AtomicBool,
     /// The number of reads for which a real node would have contacted the leader.
     pub(crate) linearizable_reads: AtomicU64,
 }
@@ -111,6 +113,7 @@ impl Memory {
             fence: Fence { term: TERM, epoch: None },
             loses_answers: AtomicBool::new(false),
             has_no_leader: AtomicBool::new(false),
+            has_no_space: AtomicBool::new(false),
             linearizable_reads: AtomicU64::new(0),
         };
         let settings = ClusterSettings {
@@ -181,6 +184,9 @@ impl Cluster for Memory {
         async move {
             if self.has_no_leader.load(Ordering::Relaxed) {
                 return Err(ProposeError::Unavailable("no leader is known".to_owned()));
+            }
+            if self.has_no_space.load(Ordering::Relaxed) {
+                return Err(ProposeError::NoSpace("the disk is full".to_owned()));
             }
             let committed = self.apply(envelope);
             if self.loses_answers.load(Ordering::Relaxed) {

@@ -188,7 +188,7 @@ impl RejectionLog {
             Err(error)
                 if matches!(
                     error.kind,
-                    Kind::Unavailable | Kind::UnknownOutcome | Kind::TooMany
+                    Kind::Unavailable | Kind::UnknownOutcome | Kind::TooMany | Kind::NoSpace
                 ) =>
             {
                 tracing::warn!(%error, "failed to write rejected requests to the audit log; will retry");
@@ -209,11 +209,41 @@ struct Batch {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::Ordering;
+
+    use peat_gateway_state::query;
+    use peat_gateway_state::record::AuditAction;
+
     use super::*;
+    use crate::memory::Memory;
 
     fn count(refusals: &Refusals, source: &str) {
         let target = "GET /orgs".to_owned();
         refusals.count(source, &Caller::Anonymous, target, "unauthenticated".to_owned());
+    }
+
+    #[tokio::test]
+    async fn batch_is_kept_while_the_disk_is_full_and_written_once_space_is_freed() {
+        let cluster = Arc::new(Memory::start());
+        let log = RejectionLog::new(Store::new(cluster.clone()));
+        let audited = async || -> Vec<(String, u32)> {
+            let snapshot = log.store.read_local().await.unwrap();
+            let entries = query::audit_entries(snapshot.reader(), None, None, 100).unwrap();
+            let rejected = entries.into_iter().filter(|entry| entry.action == AuditAction::Refused);
+            rejected.map(|entry| (entry.actor.source, entry.count)).collect()
+        };
+        count(log.counts(), "10.0.0.1");
+        count(log.counts(), "10.0.0.1");
+
+        let mut batch = None;
+        cluster.has_no_space.store(true, Ordering::Relaxed);
+        log.flush(&mut batch).await;
+        assert!(audited().await.is_empty());
+
+        cluster.has_no_space.store(false, Ordering::Relaxed);
+        log.flush(&mut batch).await;
+        assert_eq!(audited().await, [("10.0.0.1".to_owned(), 2)]);
+        assert!(batch.is_none());
     }
 
     #[test]
