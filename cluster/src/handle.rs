@@ -17,16 +17,16 @@ use crate::error::{
 use crate::membership::{MembershipChanged, MembershipError, MembershipOrder, MembershipView};
 use crate::node::membership::membership_view;
 use crate::node::membership::request::{Operation, Request};
+use crate::node::monitor::watchdog;
 use crate::node::parts::Parts;
 use crate::node::peer_query::{MemberAnswer, Respondent};
 use crate::node::read::view::read;
 use crate::node::status;
-use crate::node::watching::watchdog;
 use crate::node::write::fairness::WriteCounts;
 use crate::store::tap::Tap;
 use crate::store::tap_changes::KeyDepth;
 
-pub use crate::node::watching::checks::NodeHealth;
+pub use crate::node::monitor::checks::NodeHealth;
 pub use crate::request::{Committed, Consistency};
 pub use crate::status::{Leadership, NodeStatus, NodeVersions, Raised, Role, Upgrade};
 pub use crate::store::changes::Changes;

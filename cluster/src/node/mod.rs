@@ -12,25 +12,26 @@
 //!
 //! * `start`, `tasks`, `serve`: assemble a node, start its background tasks, and serve other nodes.
 //! * `parts`: owns all state, and lends each subsystem what it needs.
-//! * The subsystems, such as `write`, `read`, `membership`, `bootstrap`, `watching` and `versions`. Each
+//! * The subsystems, such as `write`, `read`, `membership`, `bootstrap`, `monitor` and `versions`. Each
 //!   declares its dependencies as parameters or as a struct of references.
 //! * `core`: consensus, store, peers, identity and health.
 
 mod bootstrap;
 mod core;
+mod credentials;
 mod departure;
 mod early_election;
 mod find_leader;
 mod handshake;
 mod leadership;
-mod majority;
 pub(crate) mod membership;
+pub(crate) mod monitor;
 pub(crate) mod parts;
 pub(crate) mod peer_query;
+mod quorum_probe;
 mod raise;
 pub(crate) mod read;
 mod readiness;
-mod renewal;
 mod serve;
 mod start;
 pub(crate) mod status;
@@ -39,7 +40,6 @@ mod tasks;
 mod tests;
 mod transfer;
 mod versions;
-pub(crate) mod watching;
 pub(crate) mod write;
 
 use std::sync::Arc;

@@ -11,12 +11,12 @@ use super::early_election::{self, LostLeaders};
 use super::membership::announce::{self, Announcer};
 use super::membership::route::HasMembers;
 use super::membership::{self, reconcile};
+use super::monitor::disk_confirmation::{self, Confirmation};
+use super::monitor::scrub::{self, ScrubTrigger};
+use super::monitor::{clock, consistency, corruption, log_bound, space, watchdog};
 use super::parts::Parts;
 use super::readiness::watch_recovery;
-use super::watching::confirmation::{self, Confirmation};
-use super::watching::scrub::{self, ScrubTrigger};
-use super::watching::{clock, consistency, corruption, log_bound, space, watchdog};
-use super::{leadership, majority, raise, versions};
+use super::{leadership, quorum_probe, raise, versions};
 use crate::blocking::blocking;
 use crate::config::StorageLimits;
 use crate::error::StartError;
@@ -53,7 +53,7 @@ impl Tasks<'_> {
             .map_err(|error| StartError::Consensus(error.to_string()))??;
         parts.peer_acks.load(found.acks);
         self.spawn(|parts, shutdown| async move {
-            confirmation::write(&parts.core.disk, &parts.peer_acks, file, shutdown).await;
+            disk_confirmation::write(&parts.core.disk, &parts.peer_acks, file, shutdown).await;
         });
         if initialized {
             let is_copy = found.is_copy;
@@ -73,7 +73,7 @@ impl Tasks<'_> {
     /// Starts probing the members that a restarted node is waiting for.
     pub(super) fn probe_quorum(&self) {
         self.spawn(|parts, shutdown| async move {
-            majority::run(&parts.core, &parts.readiness, shutdown).await;
+            quorum_probe::run(&parts.core, &parts.readiness, shutdown).await;
         });
     }
 

@@ -1,4 +1,4 @@
-//! Compares this node's clock with the voters' clocks, and timestamps proposals. `watching::clock` collects
+//! Compares this node's clock with the voters' clocks, and timestamps proposals. `monitor::clock` collects
 //! the readings.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
 //! Blocks participation in consensus until the other members have confirmed that this node's disk wasn't
-//! rolled back. `watching::confirmation` queries them.
+//! rolled back. `monitor::disk_confirmation` queries them.
 
 use std::sync::Arc;
 

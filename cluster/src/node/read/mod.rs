@@ -20,8 +20,8 @@
 //!
 //! Leases are never used, because a restarted follower loses its lease but keeps its vote.
 
+mod client;
 mod leader;
-mod leaders_stream;
 mod rounds;
 pub(crate) mod view;
 mod voters;
@@ -33,8 +33,8 @@ use tokio::time::Instant;
 
 use super::find_leader::FindLeader;
 use crate::wire::stored::vote_from_stored;
+use client::ReadIndexClient;
 use leader::Confirm;
-use leaders_stream::ReadIndexClient;
 use rounds::{ROUND_TIMEOUT, Rounds};
 
 pub(crate) use leader::LeaderState;

@@ -1,13 +1,13 @@
 //! Tests of a node whose disk or data fails while the other nodes are healthy. They aren't in
 //! `cluster/tests`, because injecting the faults requires the crate's private items.
 
-mod behind;
 mod clock;
 mod data;
-mod handover;
+mod lag;
 mod shutdown;
 mod space;
 mod stall;
+mod transfer;
 
 use std::time::Duration;
 

@@ -17,9 +17,9 @@
 mod files;
 mod format;
 mod load;
+mod recovery;
 mod rows;
 mod segment;
-mod settle;
 mod spare;
 #[cfg(test)]
 mod tests;

@@ -1,10 +1,10 @@
 //! Tests of the store's guarantees, on real files.
 
+mod bit_flips;
 mod checkpoints;
 mod crash;
 mod directory;
 mod durability;
-mod flips;
 mod flush_stagger;
 mod flusher;
 pub(crate) mod inspect;

@@ -2,9 +2,9 @@
 
 pub(crate) mod checks;
 pub(super) mod clock;
-pub(super) mod confirmation;
 pub(super) mod consistency;
 pub(super) mod corruption;
+pub(super) mod disk_confirmation;
 pub(super) mod log_bound;
 pub(super) mod scrub;
 pub(super) mod space;
