@@ -238,12 +238,12 @@ impl Handle {
     /// See [`MembershipError`].
     pub async fn change_members(
         &self,
-        order: MembershipOrder,
+        command: MembershipOrder,
         actor: Actor,
         expected: Option<u64>,
         timeout: Duration,
     ) -> Result<MembershipChanged, MembershipError> {
-        let request = Request { order: Operation::Operator(order), actor, expected };
+        let request = Request { operation: Operation::Operator(command), actor, expected };
         self.parts.membership_router().change_members(request, timeout).await
     }
 

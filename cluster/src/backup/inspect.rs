@@ -46,10 +46,10 @@ pub fn inspect_stream(
 }
 
 fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspection, StoreError> {
-    let mut counted = Counted { from, bytes: 0 };
+    let mut counted = CountingReader { from, bytes: 0 };
     let reader = SnapshotReader::read(&mut counted)?;
     let header = reader.header().clone();
-    let mut found = about(&header)?;
+    let mut found = from_header(&header)?;
     let mut spaces = vec![(0u64, 0u64); Space::ALL.len()];
     let mut seen = Progress { rows: 0, rows_total: header.rows };
     progress(seen);
@@ -78,7 +78,7 @@ fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspectio
 }
 
 /// Initializes an inspection from the snapshot's header.
-fn about(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError> {
+fn from_header(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError> {
     let corrupt = |what: &str| StoreError::Snapshot(format!("it is corrupt: {what}"));
     let membership = stored_membership_from_stored(header.membership.clone().unwrap_or_default())
         .map_err(|error| corrupt(&error.to_string()))?;
@@ -143,12 +143,12 @@ pub(super) fn members(membership: &StoredMembership) -> Vec<SnapshotMember> {
 }
 
 /// Counts the bytes that are read.
-struct Counted<R> {
+struct CountingReader<R> {
     from: R,
     bytes: u64,
 }
 
-impl<R: Read> Read for Counted<R> {
+impl<R: Read> Read for CountingReader<R> {
     fn read(&mut self, into: &mut [u8]) -> std::io::Result<usize> {
         let count = self.from.read(into)?;
         self.bytes += count as u64;

@@ -144,7 +144,7 @@ impl Node {
         self.hand_on_leadership().await;
         // As a follower, this node still learns the outcome of the entries that it proposed as
         // leader.
-        let left = tokio::time::timeout(FORWARDED_TIMEOUT, self.parts.forwarded.leave()).await;
+        let left = tokio::time::timeout(FORWARDED_TIMEOUT, self.parts.forwarded.drain()).await;
         if left.is_err() {
             tracing::warn!(
                 "forwarded proposals were still in flight after {} s",

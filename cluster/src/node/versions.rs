@@ -139,7 +139,7 @@ impl Versions<'_> {
                 None => {
                     return Err(CommonVersionError::NoResponse {
                         node_id: member.node_id,
-                        member: named(member),
+                        member: display_name(member),
                     });
                 }
             }
@@ -208,14 +208,14 @@ fn blockers(to: u16, members: &[NodeStatus]) -> Vec<String> {
         Some(versions) if versions.max >= to => None,
         Some(versions) => Some(format!(
             "{} runs build {}, which supports up to version {}: upgrade it",
-            named(member),
+            display_name(member),
             member.build_version,
             versions.max
         )),
         None => Some(format!(
             "{} is {}, so its supported versions are unknown: start it, or, if it is lost, exclude it \
              (`peat-gateway cluster upgrade --without {}`)",
-            named(member),
+            display_name(member),
             if member.role == Role::Down { "down" } else { "not responding" },
             member.node_id
         )),
@@ -223,7 +223,7 @@ fn blockers(to: u16, members: &[NodeStatus]) -> Vec<String> {
     members.iter().filter_map(blocker).collect()
 }
 
-fn named(member: &NodeStatus) -> String {
+fn display_name(member: &NodeStatus) -> String {
     match member.name.as_str() {
         "" => format!("node {}", member.node_id),
         name => format!("node {name} ({})", member.node_id),

@@ -138,7 +138,7 @@ impl Run<'_> {
             self.seen.nodes.iter().map(|node| node.node_id).filter(|id| *id != 0).collect();
         let learners: Vec<u64> = known.iter().copied().filter(|id| !voters.contains(id)).collect();
         let node = NodeId(self.random.choose(&known));
-        let order = match self.random.of(0..100) {
+        let request = match self.random.of(0..100) {
             0..35 if voters.len() > 2 => return self.demote(leader, &voters),
             _ if !learners.is_empty() && (voters.len() < 3 || self.random.chance(50)) => {
                 let node = NodeId(self.random.choose(&learners));
@@ -150,9 +150,9 @@ impl Run<'_> {
             _ => MembershipOrder::Transfer { to: Some(node) },
         };
         let host_index = self.random_host();
-        self.record(&format!("membership request at node {host_index}: {order:?}"));
+        self.record(&format!("membership request at node {host_index}: {request:?}"));
         self.on_node(host_index, move |handle| async move {
-            handle.change_members(order, actor(), None, MEMBERSHIP_TIMEOUT).await.ok();
+            handle.change_members(request, actor(), None, MEMBERSHIP_TIMEOUT).await.ok();
         });
     }
 

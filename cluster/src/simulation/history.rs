@@ -58,7 +58,7 @@ pub(super) struct LeaderWork {
     pub(super) epoch: Epoch,
     pub(super) index: u64,
     /// Whether the state machine accepted the command.
-    pub(super) counted: bool,
+    pub(super) accepted: bool,
 }
 
 /// Everything that clients and workers know.

@@ -155,7 +155,7 @@ pub(super) fn name(host_index: usize) -> String {
 }
 
 /// Runs a host's node and jobs, until the node stops or the host crashes.
-pub(super) async fn software(host: Shared) -> turmoil::Result {
+pub(super) async fn run_node(host: Shared) -> turmoil::Result {
     let (host_index, config) = {
         let host = host.borrow();
         (host.host_index, host.config.clone())

@@ -60,7 +60,7 @@ pub(super) async fn run(host_index: usize, handle: Handle, history: Rc<RefCell<H
                 match tokio::time::timeout(PAUSE * 10, leadership.changed()).await {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => return,
-                    Err(_) => worker.late().await,
+                    Err(_) => worker.propose_stale().await,
                 }
             }
         }
@@ -93,7 +93,7 @@ impl Worker {
     }
 
     /// Proposes work under the fence of an epoch that has ended.
-    async fn late(&mut self) {
+    async fn propose_stale(&mut self) {
         if let Some(old) = self.old {
             self.acknowledge(old).await;
         }
@@ -144,7 +144,7 @@ impl Worker {
         let Ok(committed) = self.handle.propose_leader_work(&envelope, TIMEOUT).await else {
             return;
         };
-        let counted = match &committed.outcome {
+        let accepted = match &committed.outcome {
             Outcome::Refused(rejection) => rejection.kind != RefusalKind::Fenced,
             _ => true,
         };
@@ -152,7 +152,7 @@ impl Worker {
             host_index: self.host_index,
             epoch: fence.epoch.unwrap_or(Epoch(0)),
             index: committed.index,
-            counted,
+            accepted,
         });
     }
 }

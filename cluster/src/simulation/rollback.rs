@@ -120,8 +120,8 @@ impl Run<'_> {
                 }
                 if (self.now_ms() - begin).is_multiple_of(REMOVAL_RETRY_DELAY_MS) {
                     self.on_node(leader, move |handle| async move {
-                        let order = MembershipOrder::Remove { node, forced: None };
-                        handle.change_members(order, actor(), None, REQUEST_TIMEOUT).await.ok();
+                        let request = MembershipOrder::Remove { node, forced: None };
+                        handle.change_members(request, actor(), None, REQUEST_TIMEOUT).await.ok();
                     });
                 }
             }

@@ -87,7 +87,7 @@ pub(super) fn run(seed: u64, bug: Option<Bug>, directory: &Path) -> Report {
         .build();
     for host in &hosts {
         let (name, host) = (host.borrow().name.clone(), host.clone());
-        sim.host(name, move || host::software(host.clone()));
+        sim.host(name, move || host::run_node(host.clone()));
     }
     // The run is never dropped, even in a panic: stopping nodes takes time, and the process exits anyway.
     let mut run = ManuallyDrop::new(Run {

@@ -59,7 +59,7 @@ fn every_invariant_holds_in_every_seed() {
     let violated: Vec<&Outcome> =
         outcomes.iter().filter(|outcome| outcome.violated.is_some()).collect();
     for outcome in &violated {
-        eprintln!("{}\n{}", outcome.output, repeat(outcome.seed));
+        eprintln!("{}\n{}", outcome.output, reproduction_command(outcome.seed));
     }
     let mut counts = BTreeMap::<&str, u64>::new();
     for (name, count) in outcomes.iter().flat_map(|outcome| &outcome.counts) {
@@ -179,7 +179,7 @@ fn one_seed(seed: u64) {
     eprintln!("{REPORT} ended");
 }
 
-fn repeat(seed: u64) -> String {
+fn reproduction_command(seed: u64) -> String {
     format!(
         "reproduce: PEAT_TEST_SEED={seed} cargo test --workspace --lib -- --exact {CHILD} --nocapture"
     )

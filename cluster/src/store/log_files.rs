@@ -49,11 +49,11 @@ impl LogRows {
 
 impl Database {
     /// Returns the log's bounds and metadata.
-    pub(super) fn log_bounds_and_metadata(&self) -> Result<LogBounds, StoreError> {
+    pub(super) fn log_bounds(&self) -> Result<LogBounds, StoreError> {
         if self.log.is_new() {
             self.log.begin_with(self.restored_metadata()?);
         }
-        Ok(self.log.ends())
+        Ok(self.log.bounds())
     }
 
     /// Reads the vote and positions that a restore left in `raft_meta`. The new log begins after

@@ -39,7 +39,7 @@ impl Log {
     /// Loads the log's state from the disk. The synced mark may hold a newer vote than the log.
     pub(super) fn load(database: &Database, mark: &SyncedMark) -> Result<Self, StoreError> {
         let LogBounds { metadata: LogMetadata { vote, committed, purged }, first, last } =
-            database.log_bounds_and_metadata()?;
+            database.log_bounds()?;
         // A vote of a higher term is newer. Within a term, a vote that a quorum granted is newer.
         let order = |vote: &Vote| (vote.leader_id.term, vote.committed);
         let vote = [vote, mark.vote].into_iter().flatten().max_by_key(order);

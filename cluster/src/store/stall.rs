@@ -72,10 +72,10 @@ impl SyncWatch {
         self.held.pass();
         let begin = Instant::now();
         let result = sync();
-        let took = begin.elapsed().as_micros() as u64;
-        let bucket = BOUNDS_MICROSECONDS.iter().position(|bound| took <= *bound);
+        let elapsed_microseconds = begin.elapsed().as_micros() as u64;
+        let bucket = BOUNDS_MICROSECONDS.iter().position(|bound| elapsed_microseconds <= *bound);
         self.counts[bucket.unwrap_or(BOUNDS_MICROSECONDS.len())].fetch_add(1, Ordering::Relaxed);
-        self.sum_microseconds.fetch_add(took, Ordering::Relaxed);
+        self.sum_microseconds.fetch_add(elapsed_microseconds, Ordering::Relaxed);
         result
     }
 

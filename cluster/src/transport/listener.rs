@@ -41,18 +41,18 @@ pub(crate) async fn bind(address: &str, tls: bool) -> Result<TcpListener, StartE
     TcpListener::bind(found.as_slice()).await.map_err(failed)
 }
 
-/// Streams the accepted connections after their TLS handshakes, until `cut` is canceled.
+/// Streams the accepted connections after their TLS handshakes, until `shutdown` is canceled.
 pub(crate) fn connections(
     listener: TcpListener,
     certificates: Option<Arc<PeerCertificates>>,
-    cut: CancellationToken,
+    shutdown: CancellationToken,
 ) -> impl Stream<Item = io::Result<PeerConnection>> {
-    let (made, waiting) = mpsc::channel(1);
+    let (accepted_sender, waiting) = mpsc::channel(1);
     tokio::spawn(async move {
         let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
         tokio::select! {
-            () = cut.cancelled() => {}
-            () = accept(listener, certificates, permits, made, &cut) => {}
+            () = shutdown.cancelled() => {}
+            () = accept(listener, certificates, permits, accepted_sender, &shutdown) => {}
         }
     });
     ReceiverStream::new(waiting).map(Ok)
@@ -63,10 +63,10 @@ async fn accept(
     listener: TcpListener,
     certificates: Option<Arc<PeerCertificates>>,
     permits: Arc<Semaphore>,
-    made: mpsc::Sender<PeerConnection>,
-    cut: &CancellationToken,
+    accepted_sender: mpsc::Sender<PeerConnection>,
+    shutdown: &CancellationToken,
 ) {
-    while !made.is_closed() {
+    while !accepted_sender.is_closed() {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let accepted = listener.accept().await;
         let accepted =
@@ -79,7 +79,8 @@ async fn accept(
                 continue;
             }
         };
-        let (certificates, made, cut) = (certificates.clone(), made.clone(), cut.clone());
+        let (certificates, accepted_sender, shutdown) =
+            (certificates.clone(), accepted_sender.clone(), shutdown.clone());
         tokio::spawn(async move {
             let _permit = permit;
             let stream = match certificates {
@@ -92,8 +93,9 @@ async fn accept(
                     }
                 },
             };
-            let connection = PeerConnection { stream, from, cut: Box::pin(cut.cancelled_owned()) };
-            made.send(connection).await.ok();
+            let connection =
+                PeerConnection { stream, from, shutdown: Box::pin(shutdown.cancelled_owned()) };
+            accepted_sender.send(connection).await.ok();
         });
     }
 }
@@ -102,7 +104,7 @@ async fn accept(
 pub(crate) struct PeerConnection {
     stream: PeerStream,
     from: SocketAddr,
-    cut: Pin<Box<WaitForCancellationFutureOwned>>,
+    shutdown: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
 impl Connected for PeerConnection {
@@ -120,7 +122,7 @@ impl AsyncRead for PeerConnection {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.cut.as_mut().poll(context).is_ready() {
+        if self.shutdown.as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         Pin::new(&mut self.stream).poll_read(context, buffer)

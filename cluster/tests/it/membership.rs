@@ -133,12 +133,12 @@ async fn request_with_a_stale_membership_index_is_rejected() {
     let cluster = Cluster::of_three().await;
     let node = cluster.handle(2).node_id();
     let seen = cluster.handle(0).membership().index;
-    let order = remove(node);
+    let request = remove(node);
     let handle = cluster.handle(0);
-    let stale = handle.change_members(order.clone(), actor(), Some(seen + 1), TIMEOUT).await;
+    let stale = handle.change_members(request.clone(), actor(), Some(seen + 1), TIMEOUT).await;
     assert_eq!(rejection_code(stale), "precondition_failed");
     assert_eq!(count(&audit(&cluster.handle(0)), AuditAction::RemoveMember), 0);
-    cluster.handle(0).change_members(order, actor(), Some(seen), TIMEOUT).await.unwrap();
+    cluster.handle(0).change_members(request, actor(), Some(seen), TIMEOUT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

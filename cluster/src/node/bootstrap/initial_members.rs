@@ -50,7 +50,7 @@ pub(crate) enum Seeds {
     Listed {
         others: Vec<String>,
         /// The address of the node that initiates the bootstrap, if that is another node.
-        begins: Option<String>,
+        initiator: Option<String>,
     },
     /// The initial members are discovered by resolving DNS names.
     Named { names: Vec<String>, expect: usize },
@@ -150,7 +150,7 @@ impl Bootstrap<'_> {
 
     async fn round(&self, seeds: &Seeds) -> Result<Round, StartError> {
         match seeds {
-            Seeds::Listed { others, begins: None } => {
+            Seeds::Listed { others, initiator: None } => {
                 let found = match self.query(others).await {
                     Ok(found) => found,
                     Err(missing) => return Ok(Round::Missing(missing)),
@@ -165,7 +165,7 @@ impl Bootstrap<'_> {
                 });
                 self.agree(listed.collect(), false).await
             }
-            Seeds::Listed { others, begins: Some(begins) } => {
+            Seeds::Listed { others, initiator: Some(initiator) } => {
                 // Another node runs the bootstrap, but any node that responds may report an
                 // existing cluster.
                 for node in self.query_any(others).await {
@@ -173,7 +173,7 @@ impl Bootstrap<'_> {
                         return Ok(ending);
                     }
                 }
-                Ok(Round::Missing(format!("{begins} to initiate it")))
+                Ok(Round::Missing(format!("{initiator} to initiate it")))
             }
             Seeds::Named { names, expect } => self.named(names, *expect).await,
         }

@@ -79,9 +79,9 @@ impl BootstrapMode {
         if listed.len() <= 1 {
             return Self::SingleNode;
         }
-        let begins = (listed[0] != config.peer_address).then(|| listed[0].clone());
+        let initiator = (listed[0] != config.peer_address).then(|| listed[0].clone());
         listed.retain(|address| *address != config.peer_address);
-        Self::WithPeers(Seeds::Listed { others: listed, begins })
+        Self::WithPeers(Seeds::Listed { others: listed, initiator })
     }
 }
 
@@ -212,7 +212,7 @@ impl Bootstrapper<'_> {
         let bootstrapping = async {
             match self.other_initial_members.clone() {
                 Some(others) => {
-                    let seeds = Seeds::Listed { others, begins: None };
+                    let seeds = Seeds::Listed { others, initiator: None };
                     match self.bootstrap.run(seeds).await? {
                         BootstrapOutcome::Bootstrapped => Ok(()),
                         BootstrapOutcome::Join(addresses) => self.join_cluster(&addresses).await,

@@ -72,11 +72,11 @@ impl Clocks {
         wall_ms()
     }
 
-    /// Sets this node's clock ahead of the machine's by `late`.
+    /// Sets this node's clock ahead of the machine's by `offset`.
     #[cfg(test)]
-    pub(crate) fn inject(&self, late: Duration) {
-        let late_ms = late.as_millis() as u64;
-        self.injected_offset_ms.store(late_ms, Ordering::Relaxed);
+    pub(crate) fn inject(&self, offset: Duration) {
+        let offset_ms = offset.as_millis() as u64;
+        self.injected_offset_ms.store(offset_ms, Ordering::Relaxed);
     }
 
     /// How far this node's clock is ahead of the median, in ms; `None` until a quorum has reported its time.

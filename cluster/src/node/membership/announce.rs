@@ -46,7 +46,7 @@ impl Announcer<'_> {
         let others: Vec<_> = membership.nodes().filter(|(node, _)| **node != own).collect();
         let leader = self.core.leader().map(|leader| leader.0);
         let request = Request {
-            order: Operation::Announce(announced(self.core)),
+            operation: Operation::Announce(own_announcement(self.core)),
             actor: self.core.own_actor(),
             expected: None,
         };
@@ -123,6 +123,6 @@ pub(crate) async fn run(announcer: Announcer<'_>, shutdown: CancellationToken) {
 }
 
 /// Returns this node's announcement: its IDs, name and addresses.
-fn announced(core: &Core) -> Announcement {
+fn own_announcement(core: &Core) -> Announcement {
     Announcement { node_id: core.node_id().0, member: core.member.clone(), boot_id: core.boot_id }
 }

@@ -19,9 +19,9 @@ impl Members<'_> {
     pub(super) async fn handle_announcement(
         &self,
         context: &MembershipContext,
-        announced: Announcement,
+        announcement: Announcement,
     ) -> Result<Option<Plan>, ChangeResult> {
-        let node = announced.node_id;
+        let node = announcement.node_id;
         let Some(known) = context.member(node) else {
             self.check_not_removed(node)?;
             return Err(rejected(
@@ -33,13 +33,13 @@ impl Members<'_> {
                 ),
             ));
         };
-        self.check_not_copied(&announced, known).await?;
-        let member = Member { learner_only: known.learner_only, ..announced.member.clone() };
+        self.check_not_copied(&announcement, known).await?;
+        let member = Member { learner_only: known.learner_only, ..announcement.member.clone() };
         if member == *known {
             return Ok(None);
         }
         if node != self.core.node_id().0 {
-            self.check_reachable(&announced).await?;
+            self.check_reachable(&announcement).await?;
         }
         Ok(Some(Plan {
             record: MembershipChange::Update(record_of(node, &member)),
@@ -51,24 +51,24 @@ impl Members<'_> {
     /// Rejects the later of two processes with the same ID.
     async fn check_not_copied(
         &self,
-        announced: &Announcement,
+        announcement: &Announcement,
         known: &Member,
     ) -> Result<(), ChangeResult> {
-        let node = announced.node_id;
+        let node = announcement.node_id;
         if node == self.core.node_id().0 {
-            return match announced.boot_id == self.core.boot_id {
+            return match announcement.boot_id == self.core.boot_id {
                 true => Ok(()),
                 false => Err(duplicate(node, &self.core.member.peer_address)),
             };
         }
         let seen =
             self.state.boots.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied();
-        if seen == Some(announced.boot_id) {
+        if seen == Some(announcement.boot_id) {
             return Ok(());
         }
-        self.check_no_duplicate(announced, known).await?;
+        self.check_no_duplicate(announcement, known).await?;
         let mut boots = self.state.boots.lock().unwrap_or_else(PoisonError::into_inner);
-        boots.insert(node, announced.boot_id);
+        boots.insert(node, announcement.boot_id);
         Ok(())
     }
 
@@ -76,14 +76,14 @@ impl Members<'_> {
     /// itself the leader, and so never announces itself to the real leader.
     pub(super) async fn check_is_not_leaders_copy(
         &self,
-        announced: &Announcement,
+        announcement: &Announcement,
     ) -> Result<(), ChangeResult> {
-        let node = announced.node_id;
+        let node = announcement.node_id;
         if self.core.leader() != Some(NodeId(node)) {
             return Ok(());
         }
         match self.core.membership().membership().get_node(&node) {
-            Some(known) => self.check_no_duplicate(announced, known).await,
+            Some(known) => self.check_no_duplicate(announcement, known).await,
             None => Ok(()),
         }
     }
@@ -91,19 +91,19 @@ impl Members<'_> {
     /// Rejects a process if another one with the same ID is running at the member's known address.
     async fn check_no_duplicate(
         &self,
-        announced: &Announcement,
+        announcement: &Announcement,
         known: &Member,
     ) -> Result<(), ChangeResult> {
-        let node = announced.node_id;
+        let node = announcement.node_id;
         // If there is no response, or a different node responds, the earlier process is gone.
         if let Ok(found) = self.handshakes.identify(&known.peer_address).await
             && found.node_id == node
-            && found.boot_id != announced.boot_id
+            && found.boot_id != announcement.boot_id
         {
             tracing::error!(
                 node = %NodeId(node),
                 known = known.peer_address,
-                other = announced.member.peer_address,
+                other = announcement.member.peer_address,
                 "two processes are running with copies of one data directory; rejecting the later one"
             );
             return Err(duplicate(node, &known.peer_address));

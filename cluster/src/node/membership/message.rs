@@ -12,7 +12,7 @@ use crate::membership::{MembershipChanged, MembershipOrder};
 use crate::wire::stored::member_to_stored;
 
 pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::MembershipRequest {
-    let order = match &request.order {
+    let operation = match &request.operation {
         Operation::Operator(MembershipOrder::Add { peer_address, learner_only }) => {
             Wire::Add(proto::AddMember {
                 peer_address: peer_address.clone(),
@@ -47,13 +47,13 @@ pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::Membership
         method: request.actor.method.clone(),
         expected_membership: request.expected,
         timeout_ms: timeout.as_millis() as u64,
-        order: Some(order),
+        order: Some(operation),
     }
 }
 
 pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, String> {
     let node = |id: u64| (id != 0).then_some(NodeId(id));
-    let order = match message.order.ok_or("the request type is unknown to this build")? {
+    let operation = match message.order.ok_or("the request type is unknown to this build")? {
         Wire::Add(add) => Operation::Operator(MembershipOrder::Add {
             peer_address: add.peer_address,
             learner_only: add.learner_only,
@@ -69,11 +69,13 @@ pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, St
         Wire::Transfer(transfer) => {
             Operation::Operator(MembershipOrder::Transfer { to: node(transfer.node_id) })
         }
-        Wire::Join(join) => Operation::Join(announced(join.member, join.boot_id)?),
-        Wire::Announce(node) => Operation::Announce(announced(node.member, node.boot_id)?),
+        Wire::Join(join) => Operation::Join(announcement_from_wire(join.member, join.boot_id)?),
+        Wire::Announce(node) => {
+            Operation::Announce(announcement_from_wire(node.member, node.boot_id)?)
+        }
     };
     Ok(Request {
-        order,
+        operation,
         actor: Actor {
             principal: message.principal,
             source: message.source,
@@ -84,7 +86,7 @@ pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, St
     })
 }
 
-pub(crate) fn announced(
+pub(crate) fn announcement_from_wire(
     member: Option<peat_gateway_proto::stored::Member>,
     boot_id: u64,
 ) -> Result<Announcement, String> {
@@ -142,17 +144,21 @@ mod tests {
         for (forced, expected) in
             [(None, None), (Some(String::new()), Some(0)), (Some("lost".to_owned()), Some(7))]
         {
-            let order = Operation::Operator(MembershipOrder::Remove { node: NodeId(3), forced });
+            let operation =
+                Operation::Operator(MembershipOrder::Remove { node: NodeId(3), forced });
             let actor = Actor {
                 principal: "a".into(),
                 source: "b".into(),
                 request_id: "c".into(),
                 method: Some("oidc".into()),
             };
-            let request = Request { order, actor, expected };
+            let request = Request { operation, actor, expected };
             let arrived = from_wire(to_wire(&request, Duration::ZERO)).expect("it can be read");
             assert_eq!(arrived.actor, request.actor);
-            assert_eq!((arrived.order, arrived.expected), (request.order, request.expected));
+            assert_eq!(
+                (arrived.operation, arrived.expected),
+                (request.operation, request.expected)
+            );
         }
     }
 }

@@ -49,18 +49,18 @@ impl Members<'_> {
         if context.is_joint() {
             return Err(ChangeResult::Nothing("an earlier change is still in progress".to_owned()));
         }
-        self.execute(request.order, &context, &request.actor, deadline).await
+        self.execute(request.operation, &context, &request.actor, deadline).await
     }
 
     /// Validates a request against the membership, and executes it.
     async fn execute(
         &self,
-        order: Operation,
+        operation: Operation,
         context: &MembershipContext,
         actor: &Actor,
         deadline: Instant,
     ) -> Result<MembershipChanged, ChangeResult> {
-        let plan = match order {
+        let plan = match operation {
             Operation::Operator(MembershipOrder::Add { peer_address, learner_only }) => {
                 self.plan_add(context, &peer_address, learner_only).await?
             }
@@ -78,8 +78,8 @@ impl Members<'_> {
                 Ok(plan) => plan,
                 Err(node) => return Ok(unchanged(context, node)),
             },
-            Operation::Announce(announced) => {
-                match self.handle_announcement(context, announced).await? {
+            Operation::Announce(announcement) => {
+                match self.handle_announcement(context, announcement).await? {
                     Some(plan) => plan,
                     None => return Ok(unchanged(context, self.core.node_id().0)),
                 }
@@ -94,12 +94,12 @@ impl Members<'_> {
         address: &str,
         learner_only: bool,
     ) -> Result<Plan, ChangeResult> {
-        let found = self.handshakes.identify(address).await.map_err(|why| {
+        let found = self.handshakes.identify(address).await.map_err(|reason| {
             rejected(
                 RefusalKind::Conflict,
                 code::UNREACHABLE_NODE,
                 format!(
-                    "could not add the node at {why}; it must run with PEAT_BOOTSTRAP=wait and this \
+                    "could not add the node at {reason}; it must run with PEAT_BOOTSTRAP=wait and this \
                      cluster's token"
                 ),
             )

@@ -28,7 +28,7 @@ pub(crate) struct Announcement {
 /// An operation, and the caller that requested it.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
-    pub(crate) order: Operation,
+    pub(crate) operation: Operation,
     pub(crate) actor: Actor,
     /// If set, the request is rejected unless this is the log index of the current membership.
     pub(crate) expected: Option<u64>,

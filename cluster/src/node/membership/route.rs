@@ -92,11 +92,11 @@ impl MembershipRouter {
     ) -> Result<proto::MembershipResponse, String> {
         let timeout = Duration::from_millis(message.timeout_ms).min(REQUEST_TIMEOUT_MAX);
         let request = message::from_wire(message)?;
-        if let Operation::Announce(announced) = &request.order {
-            if announced.node_id != from {
+        if let Operation::Announce(announcement) = &request.operation {
+            if announcement.node_id != from {
                 return Err("a node may only announce itself".to_owned());
             }
-            if let Err(rejected) = self.0.members().check_is_not_leaders_copy(announced).await {
+            if let Err(rejected) = self.0.members().check_is_not_leaders_copy(announcement).await {
                 return Ok(message::result_to_wire(rejected));
             }
         }
@@ -116,7 +116,7 @@ impl MembershipRouter {
             request_id: String::new(),
             method: None,
         };
-        let request = Request { order: Operation::Join(joining), actor, expected: None };
+        let request = Request { operation: Operation::Join(joining), actor, expected: None };
         let response = match self.change_members(request, JOIN_TIMEOUT).await {
             Ok(changed) => ChangeResult::Changed(changed),
             Err(MembershipError::Refused(rejection)) => ChangeResult::Refused(rejection),

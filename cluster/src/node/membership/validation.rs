@@ -30,8 +30,8 @@ impl Members<'_> {
 
     /// Rejects a node whose build is too old or too new for the cluster.
     pub(super) fn check_version(&self, found: &IdentifiedNode) -> Result<(), ChangeResult> {
-        self.versions.check_member_version(found.versions).map_err(|why| {
-            let detail = format!("could not add the node at {}: {why}", found.address);
+        self.versions.check_member_version(found.versions).map_err(|reason| {
+            let detail = format!("could not add the node at {}: {reason}", found.address);
             rejected(RefusalKind::Conflict, code::UNSUPPORTED_VERSION, detail)
         })
     }
@@ -55,7 +55,7 @@ impl Members<'_> {
     /// Rejects a node that isn't reachable at its advertised address.
     pub(super) async fn check_reachable(&self, node: &Announcement) -> Result<(), ChangeResult> {
         let address = &node.member.peer_address;
-        let why = match self.handshakes.identify(address).await {
+        let reason = match self.handshakes.identify(address).await {
             Ok(found) if found.node_id == node.node_id && found.boot_id == node.boot_id => {
                 return self.check_version(&found);
             }
@@ -63,13 +63,13 @@ impl Members<'_> {
                 return Err(duplicate(node.node_id, address));
             }
             Ok(found) => format!("{address}: node {} responded instead", NodeId(found.node_id)),
-            Err(why) => why,
+            Err(reason) => reason,
         };
         Err(rejected(
             RefusalKind::Conflict,
             code::UNREACHABLE_NODE,
             format!(
-                "the leader can't reach node {} at its peer address {why}; correct PEAT_PEER_ADDRESS",
+                "the leader can't reach node {} at its peer address {reason}; correct PEAT_PEER_ADDRESS",
                 NodeId(node.node_id)
             ),
         ))

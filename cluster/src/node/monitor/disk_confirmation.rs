@@ -227,9 +227,9 @@ pub(crate) async fn write(
             }
         }
         let delay = tokio::time::sleep(WRITE_INTERVAL);
-        let ends = shutdown.run_until_cancelled(delay).await.is_none();
+        let is_stopping = shutdown.run_until_cancelled(delay).await.is_none();
         new = peer_acks.take_new();
-        if ends && new.is_none() {
+        if is_stopping && new.is_none() {
             return;
         }
     }

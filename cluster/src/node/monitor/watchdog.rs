@@ -33,11 +33,11 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
     let delay = (limit / POLLS_PER_LIMIT).max(POLL_INTERVAL_MIN);
     let mut last_slow: Option<Instant> = None;
     loop {
-        let slow = core.store.syncs().in_flight().filter(|took| *took >= limit);
+        let slow = core.store.syncs().in_flight().filter(|elapsed| *elapsed >= limit);
         match (slow, last_slow) {
-            (Some(took), before) => {
+            (Some(elapsed), before) => {
                 if before.is_none() {
-                    stalled(core, took, limit);
+                    stalled(core, elapsed, limit);
                 }
                 last_slow = Some(Instant::now());
             }
@@ -58,13 +58,13 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
     }
 }
 
-fn stalled(core: &SharedCore, took: Duration, limit: Duration) {
+fn stalled(core: &SharedCore, elapsed: Duration, limit: Duration) {
     core.health.raise(
         AlarmCode::DiskStalled,
         format!(
             "a sync of the data directory has been running for {} ms, and the limit is {} ms; check the \
              disk; this node resumes serving when the disk recovers",
-            took.as_millis(),
+            elapsed.as_millis(),
             limit.as_millis()
         ),
     );
@@ -76,7 +76,7 @@ fn stalled(core: &SharedCore, took: Duration, limit: Duration) {
 /// Fails once a sync has hung for `stall_restart`, so that a supervisor restarts the process.
 pub(crate) fn check_liveness(core: &Core) -> Result<(), LivenessError> {
     let limit = core.timing.storage.stall_restart;
-    match core.store.syncs().in_flight().filter(|took| !limit.is_zero() && *took >= limit) {
+    match core.store.syncs().in_flight().filter(|elapsed| !limit.is_zero() && *elapsed >= limit) {
         Some(elapsed) => Err(LivenessError::SyncStuck { elapsed, limit }),
         None => Ok(()),
     }

@@ -152,7 +152,7 @@ impl Cluster for ClusterService {
     ) -> Result<Response<proto::MembershipResponse>, Status> {
         let source = request.remote_addr().map(|address| address.ip().to_string());
         let request = request.into_inner();
-        let joining = message::announced(request.member, request.boot_id)
+        let joining = message::announcement_from_wire(request.member, request.boot_id)
             .map_err(Status::invalid_argument)?;
         let address = &joining.member.peer_address;
         if !proves(

@@ -55,11 +55,11 @@ pub(crate) fn serve<S>(
 where
     S: Stream<Item = Result<proto::ProposeRequest, Status>> + Send + Unpin + 'static,
 {
-    if streams.leaving.is_cancelled() {
+    if streams.draining.is_cancelled() {
         return Err(Status::unavailable("this node is stopping and no longer accepts proposals"));
     }
     let (responses, outgoing) = mpsc::channel(RESPONSE_BUFFER);
-    streams.open.spawn(run(parts.clone(), proposals, responses, streams.leaving.clone()));
+    streams.open.spawn(run(parts.clone(), proposals, responses, streams.draining.clone()));
     Ok(ReceiverStream::new(outgoing))
 }
 
@@ -67,7 +67,7 @@ async fn run<S>(
     parts: Arc<Parts>,
     mut proposals: S,
     responses: mpsc::Sender<Result<proto::ProposeResponse, Status>>,
-    leaving: CancellationToken,
+    draining: CancellationToken,
 ) where
     S: Stream<Item = Result<proto::ProposeRequest, Status>> + Unpin,
 {
@@ -79,7 +79,7 @@ async fn run<S>(
     let left = loop {
         let next = tokio::select! {
             biased;
-            () = leaving.cancelled() => break true,
+            () = draining.cancelled() => break true,
             Some(response) = next_response(&parts.core, &mut in_flight, &mut keepalives) => {
                 // The other node may be gone, in which case it treats the outcome as unknown.
                 responses.send(Ok(response)).await.ok();

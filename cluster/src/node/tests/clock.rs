@@ -10,8 +10,8 @@ use crate::support::{Cluster, wait, write};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
-fn inject(handle: &Handle, late: Duration) {
-    handle.parts.core.clocks.inject(late);
+fn inject(handle: &Handle, offset: Duration) {
+    handle.parts.core.clocks.inject(offset);
 }
 
 /// Retries a write until a leader accepts it. The rejected attempts had no effect.
@@ -51,8 +51,8 @@ async fn leader_whose_clock_jumps_timestamps_nothing_and_transfers_leadership() 
     inject(&handle, Duration::ZERO);
     alarms_are(&handle, &[]).await;
     // The node may lead again.
-    let order = MembershipOrder::Transfer { to: Some(handle.node_id()) };
-    cluster.change_members(new, order).await.unwrap();
+    let request = MembershipOrder::Transfer { to: Some(handle.node_id()) };
+    cluster.change_members(new, request).await.unwrap();
     wait("it leads", || if leads(&handle) { Ok(()) } else { Err("it doesn't") }).await;
     write_with_retries(&handle, "after").await;
 }

@@ -28,8 +28,8 @@ async fn every_node_stays_ready_and_accepts_writes_during_leadership_transfer() 
         })
         .collect();
     for change in 0..CHANGES {
-        let order = MembershipOrder::Transfer { to: None };
-        cluster.change_members(leader, order).await.unwrap();
+        let request = MembershipOrder::Transfer { to: None };
+        cluster.change_members(leader, request).await.unwrap();
         for node in 0..3 {
             write(&cluster.handle(node), &format!("change-{change}-{node}")).await.unwrap();
         }

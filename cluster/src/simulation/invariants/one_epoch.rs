@@ -43,7 +43,7 @@ impl Invariant for OneEpoch {
         }
         for work in &history.leader_work[self.checked..] {
             let newest = self.claims.range(..work.index).next_back();
-            if work.counted && newest != Some(&work.epoch.0) {
+            if work.accepted && newest != Some(&work.epoch.0) {
                 return Err(format!(
                     "work of epoch {} by node {} was accepted at index {}, but the epoch is {newest:?}",
                     work.epoch.0, work.host_index, work.index

@@ -34,7 +34,7 @@ pub(super) struct Files {
     pub live: VecDeque<Segment>,
     /// Purged or truncated segments, whose files may be reused once the purge or truncation is
     /// durable.
-    pub leaving: Vec<Segment>,
+    pub obsolete: Vec<Segment>,
     /// Files that are ready to hold the next segments.
     pub spare: Vec<LogFile>,
     /// Files found at startup that are not part of the log. They are reused only after their
@@ -45,16 +45,16 @@ pub(super) struct Files {
     /// The highest number used in a file name.
     pub names: u64,
     /// Whether a file is being created for the next segment.
-    pub making: bool,
+    pub is_creating: bool,
     /// Whether a file was created whose directory entry isn't synced yet.
-    pub made: bool,
+    pub created: bool,
     pub metadata: LogMetadata,
     pub queue: Vec<Write>,
     pub buffer: Vec<u8>,
 }
 
 impl Files {
-    pub(super) fn ends(&self) -> LogBounds {
+    pub(super) fn bounds(&self) -> LogBounds {
         let metadata = self.metadata;
         let start_index = first_index_after(metadata.purged);
         let last = self.live.back().and_then(|segment| segment.records.last);
@@ -76,9 +76,9 @@ impl Files {
             records.metadata = metadata;
             put_metadata_record(bytes, records.chain, &metadata)
         });
-        let begins = |next: &Segment| Segment::is_log_start(&next.header, metadata.purged);
-        while self.live.get(1).is_some_and(begins) {
-            self.leaving.extend(self.live.pop_front());
+        let starts_log = |next: &Segment| Segment::is_log_start(&next.header, metadata.purged);
+        while self.live.get(1).is_some_and(starts_log) {
+            self.obsolete.extend(self.live.pop_front());
         }
         Ok(())
     }
@@ -98,7 +98,7 @@ impl Files {
             // The log is new, or a purge went past its last entry. No earlier segment is needed.
             _ => {
                 let file = self.next_file()?;
-                self.leaving.extend(self.live.drain(..));
+                self.obsolete.extend(self.live.drain(..));
                 self.begin(file, None, self.metadata.purged);
             }
         }
@@ -115,7 +115,7 @@ impl Files {
         let end = first_index_after(last);
         let file = self.next_file()?;
         while self.live.back().is_some_and(|tail| tail.first().is_none_or(|first| first >= end)) {
-            self.leaving.extend(self.live.pop_back());
+            self.obsolete.extend(self.live.pop_back());
         }
         let Some(tail) = self.live.back_mut() else {
             self.begin(file, None, self.metadata.purged);
@@ -184,7 +184,7 @@ impl Files {
         }
         self.names += 1;
         let file = make_file(&self.folder, self.names)?;
-        self.made = true;
+        self.created = true;
         step!(SegmentMade);
         Ok(file)
     }

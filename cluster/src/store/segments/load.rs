@@ -56,7 +56,7 @@ impl Files {
         let next = self.live.front().map(|next| next.header.predecessor);
         let position =
             next.map(|predecessor| predecessor.filter(|position| position.number == header.number));
-        if position == Some(None) || position.is_some() && self.begins() {
+        if position == Some(None) || position.is_some() && self.starts_log() {
             // The segment was purged or truncated away.
             return Ok(false);
         }
@@ -75,7 +75,7 @@ impl Files {
     }
 
     /// Whether nothing before the oldest segment is needed.
-    fn begins(&self) -> bool {
+    fn starts_log(&self) -> bool {
         let purged = self.newest_metadata().purged;
         self.live.front().is_none_or(|first| Segment::is_log_start(&first.header, purged))
     }
@@ -84,7 +84,7 @@ impl Files {
     /// older than `number`.
     fn drop_unless_reached(&mut self, number: u64) {
         let predecessor = self.live.front().and_then(|first| first.header.predecessor);
-        if predecessor.is_some_and(|position| position.number > number) && !self.begins() {
+        if predecessor.is_some_and(|position| position.number > number) && !self.starts_log() {
             self.drop_live();
         }
     }

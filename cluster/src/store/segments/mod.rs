@@ -53,9 +53,9 @@ pub(super) struct Segments {
 struct Written {
     files: Vec<Arc<File>>,
     /// Whether a file was created whose directory entry isn't synced yet.
-    made: bool,
+    created: bool,
     /// Segments whose files are free once these writes are synced.
-    leaving: Vec<Segment>,
+    obsolete: Vec<Segment>,
     /// Why a write failed. The write's records are lost, so no later sync may report success.
     failed: Option<String>,
 }
@@ -98,8 +98,8 @@ impl Segments {
     }
 
     /// Returns the log's metadata, and its first and last entries.
-    pub(super) fn ends(&self) -> LogBounds {
-        self.files().ends()
+    pub(super) fn bounds(&self) -> LogBounds {
+        self.files().bounds()
     }
 
     /// Queues records. They are readable immediately and durable after the next sync.
@@ -168,8 +168,8 @@ impl Segments {
         }
         let mut queue = {
             let mut files = self.files();
-            written.made |= std::mem::take(&mut files.made);
-            written.leaving.append(&mut files.leaving);
+            written.created |= std::mem::take(&mut files.created);
+            written.obsolete.append(&mut files.obsolete);
             std::mem::take(&mut files.queue)
         };
         for write in &queue {
@@ -192,11 +192,11 @@ impl Segments {
     /// # Errors
     /// The disk failed. No later write will become durable.
     pub(super) fn sync(&self) -> Result<(), String> {
-        let Written { files, made, leaving, .. } = std::mem::take(&mut *self.write_queued()?);
+        let Written { files, created, obsolete, .. } = std::mem::take(&mut *self.write_queued()?);
         step!(SegmentsWritten);
         let synced = files.iter().try_for_each(|file| sync_file(file)).and_then(|()| {
             // A new file's directory entry must be as durable as its contents.
-            if made { sync_directory(&self.folder) } else { Ok(()) }
+            if created { sync_directory(&self.folder) } else { Ok(()) }
         });
         if let Err(error) = synced {
             let reason = format!("could not sync the log in {}: {error}", self.folder.display());
@@ -206,7 +206,7 @@ impl Segments {
         }
         step!(SegmentsSynced);
         // The purge or truncation that freed these segments is durable now.
-        for segment in leaving {
+        for segment in obsolete {
             self.spares.take(segment);
         }
         Ok(())

@@ -25,32 +25,32 @@ impl Spares {
     /// Starts preparing a spare file if none is ready and the next segment will begin soon.
     pub(super) fn consider(&self, files: &mut Files) {
         let near = |tail: &Segment| u64::from(tail.records.end) > SEGMENT_BYTES / 2;
-        if !files.spare.is_empty() || files.making || !files.live.back().is_some_and(near) {
+        if !files.spare.is_empty() || files.is_creating || !files.live.back().is_some_and(near) {
             return;
         }
         #[cfg(test)]
         if crate::simulation::active() {
             return;
         }
-        files.making = true;
+        files.is_creating = true;
         files.names += 1;
         let (folder, name) = (files.folder.clone(), files.names);
         let files = self.files.clone();
         let maker = std::thread::Builder::new().name("log-files".into()).spawn(move || {
-            let made = make_file(&folder, name);
+            let created = make_file(&folder, name);
             let mut files = files.lock().unwrap_or_else(PoisonError::into_inner);
-            files.making = false;
-            match made {
-                Ok(made) => {
-                    files.spare.push(made);
-                    files.made = true;
+            files.is_creating = false;
+            match created {
+                Ok(created) => {
+                    files.spare.push(created);
+                    files.created = true;
                 }
                 // The next segment then creates its own file, and reports the error if it persists.
                 Err(error) => tracing::debug!(%error, "could not preallocate a log segment file"),
             }
         });
         if let Ok(maker) = maker {
-            // The previous thread's handle can be dropped: that thread cleared `making` in its last
+            // The previous thread's handle can be dropped: that thread cleared `is_creating` in its last
             // step.
             *self.maker.lock().unwrap_or_else(PoisonError::into_inner) = Some(maker);
         }

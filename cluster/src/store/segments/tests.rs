@@ -52,7 +52,7 @@ fn read(segments: &Segments, start: u64, end: u64) -> Vec<Entry> {
 
 /// Reads all entries of the log.
 fn everything(segments: &Segments) -> Vec<Entry> {
-    let LogBounds { first, last, .. } = segments.ends();
+    let LogBounds { first, last, .. } = segments.bounds();
     first.zip(last).map_or(Vec::new(), |(first, last)| read(segments, first, last.index + 1))
 }
 
@@ -168,7 +168,7 @@ fn crash_after_any_write_leaves_what_was_synced_and_at_most_what_was_written() {
                 4 => {
                     (segments, folder) = crashed(&segments, &known, &mut random);
                     known.log = everything(&segments);
-                    known.purged = segments.ends().metadata.purged;
+                    known.purged = segments.bounds().metadata.purged;
                     known.synced(&segments);
                 }
                 _ => {
@@ -201,7 +201,7 @@ fn crashed(
         lose_power(left.path(), known.disk.path(), random);
     }
     let found = start(left.path());
-    let purged = found.ends().metadata.purged;
+    let purged = found.bounds().metadata.purged;
     let log = everything(&found);
     assert!(purged >= known.synced_purged);
     assert!(purged.is_none_or(|id| known.ever_purged.contains(&id)));
@@ -277,7 +277,7 @@ fn records_cut_off_by_a_crash_reappear_only_if_all_earlier_records_are_rewritten
         segments.sync().unwrap();
         segments.files().live[0].file.file.write_all_at(&[0; 100], at).unwrap();
         let segments = start(folder.path());
-        assert_eq!((everything(&segments).len(), segments.ends().metadata.purged), (10, None));
+        assert_eq!((everything(&segments).len(), segments.bounds().metadata.purged), (10, None));
         append(&segments, &[entry(term, 11)]);
         segments.sync().unwrap();
         let found = start(folder.path());
@@ -286,7 +286,7 @@ fn records_cut_off_by_a_crash_reappear_only_if_all_earlier_records_are_rewritten
         let back = (7, Some(log_id(1, 5)));
         let gone = (11, None);
         let expected = if term == 1 { back } else { gone };
-        assert_eq!((everything(&found).len(), found.ends().metadata.purged), expected);
+        assert_eq!((everything(&found).len(), found.bounds().metadata.purged), expected);
     }
 }
 
@@ -304,7 +304,7 @@ fn log_starts_after_the_purged_position_if_only_the_header_reached_the_disk() {
     let file = fs::OpenOptions::new().write(true).open(path).unwrap();
     file.write_all_at(&vec![0; end as usize - 4096], 4096).unwrap();
     let found = start(folder.path());
-    assert_eq!(found.ends().metadata.purged, Some(log_id(1, 50)));
+    assert_eq!(found.bounds().metadata.purged, Some(log_id(1, 50)));
     append(&found, &[entry(1, 51)]);
     assert_eq!(everything(&found), [entry(1, 51)]);
 }

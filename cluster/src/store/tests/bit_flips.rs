@@ -259,8 +259,8 @@ async fn flipped_manifest_lengths_are_rejected_or_harmless_whichever_family_was_
         drop(store);
         let manifest = files(&base, &|name| name.starts_with("MANIFEST")).pop().unwrap();
         let bytes = fs::read(&manifest).unwrap();
-        let ends_of_records = record_ends(&bytes);
-        let begins = ends_of_records.iter().rev().skip(1);
+        let record_offsets = record_ends(&bytes);
+        let begins = record_offsets.iter().rev().skip(1);
         for begin in begins.take(LENGTHS) {
             let path = root.path().join("flipped");
             copy(&base, &path);

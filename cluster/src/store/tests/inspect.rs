@@ -46,6 +46,6 @@ impl Store {
 
 /// Returns the database's directory and its last entry, which is durable right after a sync.
 pub(crate) fn written(database: &Database) -> (PathBuf, Option<LogId>) {
-    let last = database.log_bounds_and_metadata().unwrap().last;
+    let last = database.log_bounds().unwrap().last;
     (database.db.path().to_owned(), last)
 }

@@ -164,9 +164,9 @@ impl Cluster {
     pub(crate) async fn change_members(
         &self,
         through: usize,
-        order: MembershipOrder,
+        request: MembershipOrder,
     ) -> Result<MembershipChanged, MembershipError> {
-        self.handle(through).change_members(order, actor(), None, TIMEOUT).await
+        self.handle(through).change_members(request, actor(), None, TIMEOUT).await
     }
 
     /// Starts a node, once its predecessor has released the data directory and the address.
