@@ -300,10 +300,10 @@ impl Acceptor {
             let has_room = self.slots.has_capacity();
             tokio::select! {
                 Some(done) = self.handshakes.join_next_with_id() => {
-                    let (id, authenticated) =
+                    let (id, outcome) =
                         done.unwrap_or_else(|error| (error.id(), Err(LinkError::Broken(error))));
                     self.slots.free(id);
-                    match authenticated {
+                    match outcome {
                         Ok(HandshakeOutcome::Member(connection, dialect)) => {
                             return Some(Ok((connection, dialect)));
                         }
@@ -315,9 +315,9 @@ impl Acceptor {
                 Some(_) = self.enrollments.join_next() => {}
                 incoming = self.endpoint.accept(), if has_room => {
                     let Some((incoming, address)) = self.slots.admit(incoming?) else { continue };
-                    let authenticated = authenticate(incoming, self.key.clone(), self.certified.clone());
+                    let outcome = authenticate(incoming, self.key.clone(), self.certified.clone());
                     let handshake = self.handshakes.spawn(async {
-                        timeout(GREETING_TIMEOUT, authenticated).await.unwrap_or(Err(LinkError::TooSlow))
+                        timeout(GREETING_TIMEOUT, outcome).await.unwrap_or(Err(LinkError::TooSlow))
                     });
                     self.slots.take(handshake.id(), address);
                 }
