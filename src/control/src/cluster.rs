@@ -110,7 +110,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// Queries every member for its local state.
     fn survey<'a>(
         &'a self,
-        _question: &'a str,
+        _query: &'a str,
         _timeout: Duration,
     ) -> BoxFuture<'a, Vec<MemberAnswer>> {
         std::future::ready(Vec::new()).boxed()
@@ -240,12 +240,8 @@ impl Cluster for Handle {
         Handle::named_members(self)
     }
 
-    fn survey<'a>(
-        &'a self,
-        question: &'a str,
-        timeout: Duration,
-    ) -> BoxFuture<'a, Vec<MemberAnswer>> {
-        Handle::survey(self, question, timeout).boxed()
+    fn survey<'a>(&'a self, query: &'a str, timeout: Duration) -> BoxFuture<'a, Vec<MemberAnswer>> {
+        Handle::survey(self, query, timeout).boxed()
     }
 
     fn node_id(&self) -> NodeId {

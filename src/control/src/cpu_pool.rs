@@ -11,52 +11,52 @@ use tokio::sync::oneshot;
 
 use super::Error;
 
-type Work<Desk> = Box<dyn FnOnce(&mut Desk) + Send>;
+type Work<Cache> = Box<dyn FnOnce(&mut Cache) + Send>;
 
 /// A thread pool and its queue, which holds at most one task per in-flight request. Cheap to clone.
-pub(super) struct CpuPool<Desk> {
-    state: Arc<Mutex<State<Desk>>>,
+pub(super) struct CpuPool<Cache> {
+    state: Arc<Mutex<State<Cache>>>,
     threads_max: usize,
 }
 
 #[derive(Default)]
-struct State<Desk> {
-    waiting: VecDeque<Work<Desk>>,
+struct State<Cache> {
+    waiting: VecDeque<Work<Cache>>,
     threads: usize,
 }
 
-impl<Desk> Clone for CpuPool<Desk> {
+impl<Cache> Clone for CpuPool<Cache> {
     fn clone(&self) -> Self {
         Self { state: self.state.clone(), threads_max: self.threads_max }
     }
 }
 
-impl<Desk: Default> Default for CpuPool<Desk> {
+impl<Cache: Default> Default for CpuPool<Cache> {
     fn default() -> Self {
         let threads_max = std::thread::available_parallelism().map_or(1, usize::from);
         Self { state: Arc::default(), threads_max }
     }
 }
 
-impl<Desk: Default + 'static> CpuPool<Desk> {
+impl<Cache: Default + 'static> CpuPool<Cache> {
     /// Queues `work` and returns its result. The work must not wait for other queued work.
     ///
     /// # Errors
     /// The error that `work` returns, or an internal error if it panicked.
     pub(super) async fn run<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&mut Desk) -> Result<T, Error> + Send + 'static,
+        work: impl FnOnce(&mut Cache) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let (answer, done) = oneshot::channel();
-        let begins = {
+        let (sender, done) = oneshot::channel();
+        let needs_thread = {
             let mut state = self.lock();
             // The caller may have been canceled in the meantime.
-            state.waiting.push_back(Box::new(move |desk| drop(answer.send(work(desk)))));
-            let begins = state.threads < self.threads_max;
-            state.threads += usize::from(begins);
-            begins
+            state.waiting.push_back(Box::new(move |cache| drop(sender.send(work(cache)))));
+            let needs_thread = state.threads < self.threads_max;
+            state.threads += usize::from(needs_thread);
+            needs_thread
         };
-        if begins {
+        if needs_thread {
             let threads = self.clone();
             tokio::task::spawn_blocking(move || threads.work());
         }
@@ -65,7 +65,7 @@ impl<Desk: Default + 'static> CpuPool<Desk> {
 
     /// Runs queued work until the queue is empty.
     fn work(&self) {
-        let mut desk = Desk::default();
+        let mut cache = Cache::default();
         loop {
             let next = {
                 let mut state = self.lock();
@@ -75,13 +75,13 @@ impl<Desk: Default + 'static> CpuPool<Desk> {
             };
             let Some(work) = next else { return };
             // A panic drops the result channel, which the caller sees as an error.
-            if catch_unwind(AssertUnwindSafe(|| work(&mut desk))).is_err() {
-                desk = Desk::default();
+            if catch_unwind(AssertUnwindSafe(|| work(&mut cache))).is_err() {
+                cache = Cache::default();
             }
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<Desk>> {
+    fn lock(&self) -> MutexGuard<'_, State<Cache>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -98,15 +98,15 @@ mod tests {
     #[tokio::test]
     async fn all_tasks_complete_within_the_thread_limit_even_after_a_panic() {
         let threads = CpuPool::<()> { threads_max: 2, ..CpuPool::default() };
-        let (now, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let (now, peak) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let panics = threads.run::<()>(|()| panic!("injected panic"));
         assert_eq!(panics.await.unwrap_err().code, Error::internal("").code);
         // Each task waits for a second one to run concurrently, so a single thread would deadlock.
         let pair = Arc::new(Barrier::new(2));
         let work = (0..50).map(|number| {
-            let (now, most, pair) = (now.clone(), most.clone(), pair.clone());
+            let (now, peak, pair) = (now.clone(), peak.clone(), pair.clone());
             threads.run(move |()| {
-                most.fetch_max(now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                peak.fetch_max(now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
                 pair.wait();
                 now.fetch_sub(1, Ordering::SeqCst);
                 Ok(number)
@@ -114,7 +114,7 @@ mod tests {
         });
         let done: Vec<_> = join_all(work).await.into_iter().map(Result::unwrap).collect();
         assert_eq!(done, (0..50).collect::<Vec<_>>());
-        assert_eq!(most.load(Ordering::SeqCst), 2);
+        assert_eq!(peak.load(Ordering::SeqCst), 2);
         // A thread exits only after sending its last result.
         while threads.lock().threads > 0 {
             tokio::task::yield_now().await;
@@ -127,17 +127,17 @@ mod tests {
         let threads = CpuPool::<u32> { threads_max: 1, ..CpuPool::default() };
         let (first_runs, rest_waits) = (Arc::new(Barrier::new(2)), Arc::new(Barrier::new(2)));
         let (runs, waits) = (first_runs.clone(), rest_waits.clone());
-        let first = threads.run(move |desk| {
+        let first = threads.run(move |cache| {
             runs.wait();
             waits.wait();
-            *desk += 1;
-            Ok(*desk)
+            *cache += 1;
+            Ok(*cache)
         });
         let next = |panics: bool| {
-            threads.run(move |desk| {
-                *desk += 1;
+            threads.run(move |cache| {
+                *cache += 1;
                 assert!(!panics, "injected panic");
-                Ok(*desk)
+                Ok(*cache)
             })
         };
         let rest = async {

@@ -61,17 +61,17 @@ impl Disconnections {
             authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
         }
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
-        let (formation, index) = (place.formation(&snapshot)?, snapshot.index());
+        let (formation, index) = (scope.formation(&snapshot)?, snapshot.index());
         let list = move |reader: &dyn Reader| {
             let mut devices = match action {
                 Action::Stop => connected(reader, &formation)?,
                 Action::SetAccess(access) => excluded(reader, &formation, access)?,
                 Action::Revoke { node_id, key, eject } => {
                     let command = RevokeCertificate {
-                        org_id: place.org,
-                        app_id: place.app,
+                        org_id: scope.org,
+                        app_id: scope.app,
                         node_id: MeshNodeId::from_trusted(node_id),
                         reason: String::new(),
                         eject,

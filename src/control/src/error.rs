@@ -87,7 +87,7 @@ impl Error {
 
     /// Builds a `not_found` error from a resource type and ID.
     pub fn not_found(what: &str, id: &str) -> Self {
-        Self::new(Kind::NotFound, "not_found", format!("there is no {what} '{}'", shown(id)))
+        Self::new(Kind::NotFound, "not_found", format!("there is no {what} '{}'", truncate(id)))
     }
 
     /// Builds an internal error. The cause is logged and hidden from the client.
@@ -112,9 +112,9 @@ impl Error {
 }
 
 /// Truncates client input for use in a message.
-fn shown(text: &str) -> &str {
-    const SHOWN_BYTES_MAX: usize = 128;
-    text.get(..text.floor_char_boundary(SHOWN_BYTES_MAX)).unwrap_or_default()
+fn truncate(text: &str) -> &str {
+    const INPUT_BYTES_MAX: usize = 128;
+    text.get(..text.floor_char_boundary(INPUT_BYTES_MAX)).unwrap_or_default()
 }
 
 /// Returns the JSON pointer of the body field that a rejection code refers to.
@@ -133,19 +133,21 @@ fn pointer_of(code: &str) -> Option<&'static str> {
 }
 
 impl From<Refusal> for Error {
-    fn from(refusal: Refusal) -> Self {
-        let kind = match refusal.kind {
+    fn from(rejection: Refusal) -> Self {
+        let kind = match rejection.kind {
             RefusalKind::Invalid => Kind::Invalid,
             RefusalKind::NotFound => Kind::NotFound,
             RefusalKind::Conflict => Kind::Conflict,
             RefusalKind::PreconditionFailed => Kind::PreconditionFailed,
             RefusalKind::TooMany => Kind::TooMany,
             // Retrying doesn't help until an operator finishes the upgrade.
-            RefusalKind::Unavailable if refusal.code == code::VERSION_NOT_ENABLED => Kind::Conflict,
+            RefusalKind::Unavailable if rejection.code == code::VERSION_NOT_ENABLED => {
+                Kind::Conflict
+            }
             RefusalKind::Fenced | RefusalKind::Unavailable => Kind::Unavailable,
         };
-        let pointer = pointer_of(&refusal.code).map(str::to_owned);
-        Self { pointer, audited: true, ..Self::new(kind, refusal.code, refusal.detail) }
+        let pointer = pointer_of(&rejection.code).map(str::to_owned);
+        Self { pointer, audited: true, ..Self::new(kind, rejection.code, rejection.detail) }
     }
 }
 
@@ -196,7 +198,7 @@ impl From<ProposeError> for Error {
 impl From<MembershipError> for Error {
     fn from(error: MembershipError) -> Self {
         match error {
-            MembershipError::Refused(refusal) => refusal.into(),
+            MembershipError::Refused(rejection) => rejection.into(),
             MembershipError::Unavailable(_) => Self::new(
                 Kind::Unavailable,
                 "unavailable",

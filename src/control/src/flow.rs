@@ -105,16 +105,16 @@ impl EventFlow {
         reach.authorize(&call.caller, Operation::ReadSink)?;
         let index = self.store.read(call).await?.index();
         let flows = self.current(index).await?;
-        let shown = flows.iter().filter(|(org, _)| {
+        let visible = flows.iter().filter(|(org, _)| {
             Some(org.as_str()) > after
-                && reach.shows(
+                && reach.is_visible(
                     &call.caller,
                     Operation::ReadSink,
                     Resource::Organization(org.as_str()),
                 )
         });
         let series =
-            shown.take(limit + 1).map(|(org, current)| self.recorder.series(org, current, since));
+            visible.take(limit + 1).map(|(org, current)| self.recorder.series(org, current, since));
         Ok(Reply { value: Page::cut(series.collect(), limit), index })
     }
 
@@ -156,7 +156,7 @@ fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
         let mut flow = Flow { head: query::journal_bounds(reader, &org)?.last, ..Flow::default() };
         for sink in sinks {
             let cursor = query::cursor(reader, &org, &sink.sink_id)?.unwrap_or_default();
-            let shown = SinkFlow {
+            let visible = SinkFlow {
                 kind: sink.sink_type.name().to_owned(),
                 state: SinkState::of(&sink, &cursor),
                 name: sink.name,
@@ -164,7 +164,7 @@ fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
                 behind: cursor.lag(flow.head),
                 dead_letters: cursor.letters.map_or(0, |count| count.letters),
             };
-            flow.sinks.insert(sink.sink_id.to_string(), shown);
+            flow.sinks.insert(sink.sink_id.to_string(), visible);
         }
         let created_at = query::organization(reader, &org)?.map_or(0, |found| found.created_at);
         flows.insert(org, (created_at, Arc::new(flow)));

@@ -70,10 +70,10 @@ impl Store {
         read: InFormation<K, T>,
     ) -> Result<Reply<Page<T>>, Error> {
         authorize(&call.caller, operation, Resource::Formation(org, app))?;
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let snapshot = self.read(call).await?;
-        place.formation(&snapshot)?;
-        let found = read(snapshot.reader(), &place.org, &place.app, after.as_ref(), limit + 1)?;
+        scope.formation(&snapshot)?;
+        let found = read(snapshot.reader(), &scope.org, &scope.app, after.as_ref(), limit + 1)?;
         Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
     }
 }

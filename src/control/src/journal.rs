@@ -191,7 +191,7 @@ impl Follower {
 fn tail(snapshot: &Snapshot, org: &OrgId, after: u64, limit: usize) -> Result<Tail, Error> {
     let bounds = query::journal_bounds(snapshot.reader(), org)?;
     let events = query::journal_events(snapshot.reader(), org, after, limit, PAGE_BYTES_MAX)?;
-    let events = events.into_iter().map(|event| shown(org, event)).collect::<Result<_, _>>()?;
+    let events = events.into_iter().map(|event| to_event(org, event)).collect::<Result<_, _>>()?;
     Ok(Tail { events, head: bounds.last, trimmed: bounds.trimmed })
 }
 
@@ -199,7 +199,7 @@ fn tail(snapshot: &Snapshot, org: &OrgId, after: u64, limit: usize) -> Result<Ta
 ///
 /// # Errors
 /// The stored event is corrupt.
-pub(super) fn shown(
+pub(super) fn to_event(
     org: &OrgId,
     JournalledEvent { sequence, event }: JournalledEvent,
 ) -> Result<Event, Error> {

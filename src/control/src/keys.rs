@@ -93,17 +93,17 @@ impl Keys {
     ) -> Result<Reply<KeyRewrap>, Error> {
         authorize(&call.caller, Operation::RotateKeys, Resource::Platform)?;
         let key = self.configured();
-        let (seals_already, under_way) = {
+        let (is_active, in_progress) = {
             let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-            let under_way = query::key_rewrap(snapshot.reader())?
+            let in_progress = query::key_rewrap(snapshot.reader())?
                 .filter(|rewrap| rewrap.key == key && rewrap.finished_at.is_none())
                 .map(|value| Reply { value, index: snapshot.index() });
-            (sealing(&snapshot)?.0 == key, under_way)
+            (sealing(&snapshot)?.0 == key, in_progress)
         };
-        if seals_already {
+        if is_active {
             // A retried request, for example after a lost response, returns the rotation in progress.
-            if let Some(under_way) = under_way {
-                return Ok(under_way);
+            if let Some(in_progress) = in_progress {
+                return Ok(in_progress);
             }
             self.create_version(&key).await?;
         }

@@ -129,8 +129,8 @@ pub struct Reply<T> {
 
 impl<T> Reply<T> {
     /// Maps the value and keeps the index.
-    pub fn map<U>(self, turn: impl FnOnce(T) -> U) -> Reply<U> {
-        Reply { value: turn(self.value), index: self.index }
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Reply<U> {
+        Reply { value: convert(self.value), index: self.index }
     }
 }
 

@@ -38,7 +38,7 @@ pub struct Capacity {
 /// A bounded number of slots for one kind of work.
 pub struct Slots {
     free: Arc<Semaphore>,
-    refusal: String,
+    full_message: String,
 }
 
 /// Whether a request can modify state, which determines how a timeout is reported.
@@ -84,7 +84,7 @@ impl Capacity {
 
 impl Slots {
     fn new(count: usize, when_full: &str) -> Self {
-        Self { free: Arc::new(Semaphore::new(count)), refusal: format!("{count} {when_full}") }
+        Self { free: Arc::new(Semaphore::new(count)), full_message: format!("{count} {when_full}") }
     }
 
     /// Acquires a slot, which is released when the permit is dropped.
@@ -93,7 +93,7 @@ impl Slots {
     /// `overloaded` if no slot is free.
     pub fn take(&self) -> Result<OwnedSemaphorePermit, Error> {
         let taken = self.free.clone().try_acquire_owned();
-        taken.map_err(|_| Error::new(Kind::TooMany, "overloaded", self.refusal.clone()))
+        taken.map_err(|_| Error::new(Kind::TooMany, "overloaded", self.full_message.clone()))
     }
 }
 

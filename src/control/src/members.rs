@@ -11,7 +11,7 @@ use super::store::Store;
 use super::{Call, Cluster, Error, Kind, Reply};
 
 /// Timeout for a membership change, after which its outcome is unknown.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(20);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of addresses in a join request.
 const JOIN_ADDRESSES_MAX: usize = 16;
 
@@ -42,7 +42,7 @@ impl Members {
         if let MembershipOrder::Add { peer_address, .. } = &order {
             check_address(peer_address, "/peer_address")?;
         }
-        let changing = self.cluster.change_members(order, call.actor(), expected, ORDER_TIMEOUT);
+        let changing = self.cluster.change_members(order, call.actor(), expected, CHANGE_TIMEOUT);
         let changed = changing.await?;
         Ok(Reply { value: changed, index: changed.index })
     }
@@ -53,7 +53,7 @@ impl Members {
     /// `already_in_a_cluster`; unavailable if other initial members are missing.
     pub async fn bootstrap(&self, call: &Call) -> Result<Reply<()>, Error> {
         authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
-        self.cluster.found(ORDER_TIMEOUT).await?;
+        self.cluster.found(CHANGE_TIMEOUT).await?;
         Ok(Reply { value: (), index: self.store.applied_index() })
     }
 
@@ -70,7 +70,7 @@ impl Members {
         for address in addresses {
             check_address(address, "/addresses")?;
         }
-        self.cluster.join(addresses, ORDER_TIMEOUT).await?;
+        self.cluster.join(addresses, CHANGE_TIMEOUT).await?;
         Ok(Reply { value: (), index: self.store.applied_index() })
     }
 }
@@ -89,8 +89,8 @@ fn check_address(address: &str, pointer: &str) -> Result<(), Error> {
     if port.is_some_and(|(_, port)| port.parse::<u16>().is_ok_and(|port| port > 0)) {
         return Ok(());
     }
-    let shown = address.get(..address.floor_char_boundary(128)).unwrap_or_default();
-    let detail = format!("{shown:?} is not host:port");
+    let truncated = address.get(..address.floor_char_boundary(128)).unwrap_or_default();
+    let detail = format!("{truncated:?} is not host:port");
     let mut error = Error::field("invalid_address", pointer, detail);
     error.kind = Kind::Invalid;
     Err(error)

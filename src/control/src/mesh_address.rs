@@ -37,14 +37,14 @@ impl MeshAddresses {
             let address = SocketAddr::new(self.bind.ip(), port);
             return if address.ip().is_unspecified() { vec![] } else { vec![address.to_string()] };
         }
-        let shown = |entry: &String| match split(entry) {
+        let with_port = |entry: &String| match split(entry) {
             Some((host, Some(first))) => {
                 first.checked_add(slot?).map(|port| format!("{host}:{port}"))
             }
             Some((host, None)) => Some(format!("{host}:{port}")),
             None => None,
         };
-        self.advertise.iter().filter_map(shown).collect()
+        self.advertise.iter().filter_map(with_port).collect()
     }
 }
 
@@ -70,13 +70,14 @@ mod tests {
 
     #[test]
     fn advertised_addresses_use_the_formation_port() {
-        let told = ["mesh.example.org", "198.51.100.7:30000", "[2001:db8::1]:30000", "2001:db8::2"];
+        let advertised =
+            ["mesh.example.org", "198.51.100.7:30000", "[2001:db8::1]:30000", "2001:db8::2"];
         let expected = [
             "mesh.example.org:11206",
             "198.51.100.7:30002",
             "[2001:db8::1]:30002",
             "[2001:db8::2]:11206",
         ];
-        assert_eq!(addresses("[::]:11204", &told).of(Some(2)), expected);
+        assert_eq!(addresses("[::]:11204", &advertised).of(Some(2)), expected);
     }
 }

@@ -68,7 +68,7 @@ impl Organizations {
                     own.filter_map(|org| query::organization(snapshot.reader(), org).transpose());
                 found.take(limit + 1).collect::<Result<_, _>>()?
             }
-            Err(refusal) => return Err(refusal),
+            Err(error) => return Err(error),
         };
         Ok(Reply { value: Page::cut(found, limit), index: snapshot.index() })
     }

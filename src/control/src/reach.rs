@@ -25,9 +25,9 @@ impl Reach {
     /// # Errors
     /// Same as [`authorize`].
     pub fn authorize(&self, caller: &Caller, operation: Operation) -> Result<(), Error> {
-        let mut places =
+        let mut scopes =
             caller.grants().map(|grant| Resource::of(grant.org_id.as_ref(), grant.app_id.as_ref()));
-        if places.any(|place| self.shows(caller, operation, place)) {
+        if scopes.any(|scope| self.is_visible(caller, operation, scope)) {
             return Ok(());
         }
         // Check against the caller's own organization, so that the error lists roles that the caller could get.
@@ -37,7 +37,7 @@ impl Reach {
     }
 
     /// Returns whether a resource is in this scope and the caller may perform the operation on it.
-    pub(super) fn shows(
+    pub(super) fn is_visible(
         &self,
         caller: &Caller,
         operation: Operation,
@@ -85,7 +85,7 @@ impl Reach {
                 &range,
                 false,
                 &mut |_, one: Formation| {
-                    if self.shows(
+                    if self.is_visible(
                         caller,
                         operation,
                         Resource::Formation(one.org_id.as_str(), one.app_id.as_str()),

@@ -20,7 +20,7 @@ pub(super) const WINDOW: Duration = Duration::from_secs(60);
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of separate counters per source. Further rejections share one counter, so that a single
 /// source can't fill the table.
-const PLACES_PER_SOURCE_MAX: usize = 16;
+const COUNTERS_PER_SOURCE_MAX: usize = 16;
 /// The source, target or code under which rejections beyond the limits are aggregated.
 const OTHER: &str = "other";
 
@@ -42,27 +42,28 @@ impl Refusals {
     /// existing formation.
     pub fn count(&self, source: &str, caller: &Caller, target: String, code: String) {
         let mut counts = self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-        let mut refused = RejectionKey {
+        let mut key = RejectionKey {
             source: source.to_owned(),
             principal: caller.name().to_owned(),
             target,
             code,
         };
-        let of_source = |kept: &RejectionKey| kept.source == refused.source;
-        if !counts.contains_key(&refused)
-            && counts.keys().filter(|kept| of_source(kept)).count() >= PLACES_PER_SOURCE_MAX - 1
+        let of_source = |existing: &RejectionKey| existing.source == key.source;
+        if !counts.contains_key(&key)
+            && counts.keys().filter(|existing| of_source(existing)).count()
+                >= COUNTERS_PER_SOURCE_MAX - 1
         {
-            refused = RejectionKey { target: OTHER.to_owned(), code: OTHER.to_owned(), ..refused };
+            key = RejectionKey { target: OTHER.to_owned(), code: OTHER.to_owned(), ..key };
         }
-        if !counts.contains_key(&refused) && counts.len() >= REFUSALS_PER_COMMAND_MAX - 1 {
-            refused = RejectionKey {
+        if !counts.contains_key(&key) && counts.len() >= REFUSALS_PER_COMMAND_MAX - 1 {
+            key = RejectionKey {
                 source: OTHER.to_owned(),
                 principal: Caller::Anonymous.name().to_owned(),
                 target: OTHER.to_owned(),
                 code: OTHER.to_owned(),
             };
         }
-        let count = counts.entry(refused).or_default();
+        let count = counts.entry(key).or_default();
         *count = count.saturating_add(1);
     }
 
@@ -71,18 +72,18 @@ impl Refusals {
         let mut counts = self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         std::mem::take(&mut *counts)
             .into_iter()
-            .map(|(refused, count)| RefusalRecord {
+            .map(|(key, count)| RefusalRecord {
                 // Rejections go to the cluster's chain, so that a rejected caller can't fill an
                 // organization's chain.
                 org_id: None,
                 actor: Actor {
-                    principal: refused.principal,
-                    source: refused.source,
+                    principal: key.principal,
+                    source: key.source,
                     request_id: String::new(),
                     method: None,
                 },
-                target: refused.target,
-                code: refused.code,
+                target: key.target,
+                code: key.code,
                 count,
             })
             .collect()
@@ -119,13 +120,13 @@ impl RejectionLog {
     /// failed request here.
     pub async fn report(&self, request: FailedRequest<'_>, error: &Error) {
         let FailedRequest { source, caller, asked, is_device, formation } = request;
-        let is_refusal = match error.kind {
+        let is_rejection = match error.kind {
             Kind::Internal | Kind::Unavailable | Kind::NoSpace | Kind::UnknownOutcome => false,
             // A rejection by `apply` already has an audit entry.
             _ if is_device => !error.audited,
             kind => matches!(kind, Kind::Unauthenticated | Kind::Forbidden),
         };
-        if !is_refusal {
+        if !is_rejection {
             return;
         }
         let target = match formation {
@@ -137,11 +138,13 @@ impl RejectionLog {
 
     /// Returns the audit target for a rejected device request: the operation and the formation. An unknown
     /// formation is omitted, so that a device can't inject text into the audit log.
-    async fn target(&self, asked: String, org: &str, app: &str) -> String {
-        let Ok(place) = FormationRef::parse(org, app) else { return asked };
+    async fn target(&self, operation: String, org: &str, app: &str) -> String {
+        let Ok(scope) = FormationRef::parse(org, app) else { return operation };
         match self.store.read_local().await {
-            Ok(snapshot) if place.formation(&snapshot).is_ok() => format!("{asked} {org}/{app}"),
-            _ => asked,
+            Ok(snapshot) if scope.formation(&snapshot).is_ok() => {
+                format!("{operation} {org}/{app}")
+            }
+            _ => operation,
         }
     }
 
@@ -254,7 +257,7 @@ mod tests {
         }
         let taken = refusals.take();
         let counts: Vec<_> =
-            taken.iter().map(|refusal| (refusal.actor.source.as_str(), refusal.count)).collect();
+            taken.iter().map(|record| (record.actor.source.as_str(), record.count)).collect();
         assert_eq!(counts, [("10.0.0.1", 2), ("10.0.0.2", 1)]);
         assert!(refusals.take().is_empty());
     }
@@ -268,9 +271,9 @@ mod tests {
         }
         count(&refusals, "10.0.0.2");
         let taken = refusals.take();
-        assert_eq!(taken.len(), PLACES_PER_SOURCE_MAX + 1);
-        assert_eq!(taken.iter().map(|refusal| refusal.count).sum::<u32>(), 1001);
-        assert!(taken.iter().any(|refusal| refusal.actor.source == "10.0.0.2"));
+        assert_eq!(taken.len(), COUNTERS_PER_SOURCE_MAX + 1);
+        assert_eq!(taken.iter().map(|record| record.count).sum::<u32>(), 1001);
+        assert!(taken.iter().any(|record| record.actor.source == "10.0.0.2"));
     }
 
     #[test]
@@ -281,7 +284,7 @@ mod tests {
         }
         let taken = refusals.take();
         assert_eq!(taken.len(), REFUSALS_PER_COMMAND_MAX);
-        assert_eq!(taken.iter().map(|refusal| refusal.count).sum::<u32>(), 1000);
-        assert!(taken.iter().any(|refusal| refusal.actor.source == OTHER));
+        assert_eq!(taken.iter().map(|record| record.count).sum::<u32>(), 1000);
+        assert!(taken.iter().any(|record| record.actor.source == OTHER));
     }
 }

@@ -41,7 +41,7 @@ trait Leader {
     fn keyring(&self) -> &Keyring;
 
     /// Reads from this node's applied state.
-    fn look<T>(
+    fn read<T>(
         &self,
         read: impl FnOnce(&dyn Reader) -> Result<T, ReadError>,
     ) -> Result<T, ReadError>;
@@ -62,7 +62,7 @@ impl Leader for LeaderWork {
         &self.keyring
     }
 
-    fn look<T>(
+    fn read<T>(
         &self,
         read: impl FnOnce(&dyn Reader) -> Result<T, ReadError>,
     ) -> Result<T, ReadError> {
@@ -92,7 +92,7 @@ async fn follow(work: LeaderWork) {
             match step(&work).await {
                 Ok(true) => continue,
                 Ok(false) => configuration = newest,
-                Err(StepError::Deposed) => return std::future::pending().await,
+                Err(StepError::LeadershipLost) => return std::future::pending().await,
                 Err(StepError::Retry(reason)) => {
                     warn!(reason, "failed to re-wrap secrets; retrying");
                     tokio::time::sleep(RETRY_DELAY).await;
@@ -110,7 +110,7 @@ async fn follow(work: LeaderWork) {
 #[derive(Debug)]
 enum StepError {
     /// This node lost leadership. The next leader resumes the re-wrap.
-    Deposed,
+    LeadershipLost,
     /// The step may succeed on retry.
     Retry(String),
 }
@@ -132,7 +132,7 @@ struct RewrapBatch {
 
 /// Re-wraps the next batch of secrets. Returns `false` if there is nothing to do.
 async fn step(leader: &impl Leader) -> Result<bool, StepError> {
-    let Some(RewrapBatch { rewrap, settings, rows, last }) = leader.look(next_part)? else {
+    let Some(RewrapBatch { rewrap, settings, rows, last }) = leader.read(next_batch)? else {
         return Ok(false);
     };
     // Each node activates the new key on its own, and the leader must have done so before
@@ -189,9 +189,9 @@ async fn step(leader: &impl Leader) -> Result<bool, StepError> {
 }
 
 /// Reads the secrets for the next step. Returns `None` if no re-wrap is in progress.
-fn next_part(view: &dyn Reader) -> Result<Option<RewrapBatch>, ReadError> {
-    let under_way = query::key_rewrap(view)?.filter(|rewrap| rewrap.finished_at.is_none());
-    let (Some(rewrap), Some(settings)) = (under_way, query::settings(view)?) else {
+fn next_batch(view: &dyn Reader) -> Result<Option<RewrapBatch>, ReadError> {
+    let in_progress = query::key_rewrap(view)?.filter(|rewrap| rewrap.finished_at.is_none());
+    let (Some(rewrap), Some(settings)) = (in_progress, query::settings(view)?) else {
         return Ok(None);
     };
     let (mut rows, mut bytes) = (Vec::new(), 0);
@@ -241,14 +241,14 @@ async fn commit(leader: &impl Leader, step: RewrapSecrets) -> Result<(), StepErr
     let (ended, key_found) = (step.after.is_empty(), step.rows.len());
     match leader.commit(Command::RewrapSecrets(step)).await {
         // Another re-wrap has started. The next read picks it up.
-        Ok(Outcome::Refused(refusal)) => Err(StepError::Retry(refusal.detail)),
+        Ok(Outcome::Refused(rejection)) => Err(StepError::Retry(rejection.detail)),
         Ok(_) => {
             if ended {
                 info!(rewrapped = key_found, "finished a re-wrap pass over all secrets");
             }
             Ok(())
         }
-        Err(ProposeError::NotLeader) => Err(StepError::Deposed),
+        Err(ProposeError::NotLeader) => Err(StepError::LeadershipLost),
         // The next read shows whether the step was applied, and steps are idempotent.
         Err(error) => Err(StepError::Retry(error.to_string())),
     }
@@ -299,7 +299,7 @@ mod tests {
             &self.keyring
         }
 
-        fn look<T>(
+        fn read<T>(
             &self,
             read: impl FnOnce(&dyn Reader) -> Result<T, ReadError>,
         ) -> Result<T, ReadError> {
@@ -326,7 +326,7 @@ mod tests {
     }
 
     /// Creates a cluster with two keys and starts rotating from one to the other.
-    async fn moving() -> RecordingLeader {
+    async fn rotating() -> RecordingLeader {
         let key = |byte| KeySource::Local(Kek::from_bytes(&[byte; 32]));
         let keyring = Keyring::new(vec![key(2), key(1)]);
         let keys = keyring.key_names();
@@ -354,7 +354,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn rewrap_does_not_exceed_the_requested_rate() {
-        let leader = moving().await;
+        let leader = rotating().await;
         let began = Instant::now();
         let looked_at =
             || leader.commits.lock().unwrap().iter().map(|(_, count)| count).sum::<u32>();

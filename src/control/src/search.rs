@@ -121,8 +121,8 @@ impl Search<'_> {
             org_id: org.map(str::to_owned),
             app_id: app.map(str::to_owned),
         };
-        if let Err(place) = self.hits.binary_search(&hit) {
-            self.hits.insert(place, hit);
+        if let Err(index) = self.hits.binary_search(&hit) {
+            self.hits.insert(index, hit);
             self.hits.truncate(HITS_MAX);
         }
     }

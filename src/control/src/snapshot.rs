@@ -10,7 +10,7 @@ use super::refusals::RejectionLog;
 use super::{Call, Cluster, Error, READ_TIMEOUT, Reply};
 
 /// The target that the audit log records for a snapshot.
-const ASKED: &str = "GET /cluster/snapshot";
+const TARGET: &str = "GET /cluster/snapshot";
 /// The result that the audit log records instead of a rejection code.
 const DONE: &str = "done";
 
@@ -41,7 +41,7 @@ impl Snapshots {
             index = source.index,
             "exporting a snapshot of the full state"
         );
-        audit_snapshot(&self.rejections, call, ASKED).await;
+        audit_snapshot(&self.rejections, call, TARGET).await;
         let index = source.index;
         Ok(Reply { value: source, index })
     }
@@ -49,11 +49,11 @@ impl Snapshots {
 
 /// Records in the cluster's audit log who exported the state. Reuses the command for rejected requests,
 /// because nodes of every version support it.
-pub(super) async fn audit_snapshot(rejections: &RejectionLog, call: &Call, asked: &str) {
+pub(super) async fn audit_snapshot(rejections: &RejectionLog, call: &Call, target: &str) {
     let taken = RefusalRecord {
         org_id: None,
         actor: call.actor(),
-        target: asked.to_owned(),
+        target: target.to_owned(),
         code: DONE.to_owned(),
         count: 1,
     };
@@ -62,6 +62,6 @@ pub(super) async fn audit_snapshot(rejections: &RejectionLog, call: &Call, asked
         // Snapshots matter most when there is no quorum or the disk is full, so defer the audit entry
         // instead of failing.
         tracing::warn!(%error, "failed to audit the snapshot export; deferring the audit entry");
-        rejections.counts().count(&call.source, &call.caller, asked.to_owned(), DONE.to_owned());
+        rejections.counts().count(&call.source, &call.caller, target.to_owned(), DONE.to_owned());
     }
 }

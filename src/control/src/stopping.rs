@@ -15,8 +15,8 @@ impl ClusterStatus {
         let voters = self.nodes.iter().filter(|member| member.voter);
         let needed = voters.clone().count() / 2 + 1;
         let others = voters.filter(|voter| voter.node_id != node.node_id);
-        let unfit: Vec<String> = others.clone().filter_map(unfitness).collect();
-        let left = others.count() - unfit.len();
+        let unhealthy: Vec<String> = others.clone().filter_map(unhealthy_reason).collect();
+        let left = others.count() - unhealthy.len();
         let count = format!("healthy voters without this node: {left}, needed: {needed}");
         let (verdict, reason) = if !node.reachable {
             (StopVerdict::Stopped, "the node is not responding".to_owned())
@@ -25,7 +25,7 @@ impl ClusterStatus {
         } else if self.membership.joint {
             (StopVerdict::MustStay, "a membership change is in progress".to_owned())
         } else if left < needed {
-            (StopVerdict::MustStay, [unfit, vec![count]].concat().join("; "))
+            (StopVerdict::MustStay, [unhealthy, vec![count]].concat().join("; "))
         } else if node.role == Role::Leader {
             (
                 StopVerdict::HandOnFirst,
@@ -40,7 +40,7 @@ impl ClusterStatus {
 }
 
 /// Returns the reason that a voter can't be counted toward a quorum, if any.
-fn unfitness(voter: &NodeStatus) -> Option<String> {
+fn unhealthy_reason(voter: &NodeStatus) -> Option<String> {
     let name = &voter.name;
     if voter.role == Role::Down {
         return Some(format!("{name} is down"));

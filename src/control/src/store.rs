@@ -89,7 +89,7 @@ impl Store {
     ) -> Result<Reply<Outcome>, Error> {
         let committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
         match committed.outcome {
-            Outcome::Refused(refusal) => Err(refusal.into()),
+            Outcome::Refused(rejection) => Err(rejection.into()),
             outcome => Ok(Reply { value: outcome, index: committed.applied_index }),
         }
     }

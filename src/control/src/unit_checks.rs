@@ -85,9 +85,9 @@ mod tests {
             assert!(check_validity("/v", ms).is_ok(), "{ms:?}");
         }
         for ms in [1, 30, 365, 3600, u64::MAX] {
-            let refused = check_validity("/v", Some(ms)).unwrap_err();
-            assert!(refused.detail.contains("milliseconds"), "{}", refused.detail);
-            assert_eq!(refused.pointer.as_deref(), Some("/v"));
+            let error = check_validity("/v", Some(ms)).unwrap_err();
+            assert!(error.detail.contains("milliseconds"), "{}", error.detail);
+            assert_eq!(error.pointer.as_deref(), Some("/v"));
         }
         let now = unix_ms();
         assert!(check_end("/e", None).is_ok() && check_end("/e", Some(now + 60_000)).is_ok());

@@ -16,7 +16,7 @@ use super::{Call, Cluster, Error, Kind, Reply};
 use crate::backup::BackupStatus;
 
 /// Timeout for a member to respond. A member that times out is listed with that error.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A query between members, encoded as JSON. Other builds read these queries and their responses, so new
 /// fields must be optional.
@@ -83,23 +83,23 @@ impl Nodes {
         &self,
         call: &Call,
         operation: Operation,
-        question: Question,
+        query: Question,
     ) -> Result<Survey<T>, Error> {
         authorize(&call.caller, operation, Resource::Platform)?;
-        self.query_all(question).await
+        self.query_all(query).await
     }
 
     /// Queries all members and returns their responses, sorted by member name.
     pub(super) async fn query_all<T: DeserializeOwned>(
         &self,
-        question: Question,
+        query: Question,
     ) -> Result<Survey<T>, Error> {
-        let question = serde_json::to_string(&question).map_err(Error::internal)?;
+        let query = serde_json::to_string(&query).map_err(Error::internal)?;
         let read = |text: String| {
             serde_json::from_str(&text)
                 .map_err(|error| format!("failed to parse the node's response: {error}"))
         };
-        let mut members = self.cluster.survey(&question, ANSWER_TIMEOUT).await;
+        let mut members = self.cluster.survey(&query, RESPONSE_TIMEOUT).await;
         members.sort_by(|one, other| one.name.cmp(&other.name));
         let value = members.into_iter().map(|MemberAnswer { node_id, name, answer }| {
             MemberAnswer { node_id, name, answer: answer.and_then(read) }

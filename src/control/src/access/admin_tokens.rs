@@ -41,7 +41,7 @@ impl Tokens {
     }
 
     /// Returns whether one of the current tokens produced this signature.
-    pub(super) fn have_signed(&self, text: &str, signed: &[u8]) -> bool {
+    pub(super) fn verify_signature(&self, text: &str, signed: &[u8]) -> bool {
         let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
         kept.iter().any(|token| signature(token, text).0.as_slice().ct_eq(signed).into())
     }

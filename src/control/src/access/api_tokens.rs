@@ -8,7 +8,7 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{ApiToken, Grant};
 use peat_gateway_state::{Outcome, query};
 
-use super::listing::changeable;
+use super::listing::authorize_change;
 use super::roles::authorize_grant;
 use super::{Listing, Purpose, Secret};
 use crate::store::Store;
@@ -74,7 +74,10 @@ impl ApiTokens {
             secret_hash: secret.hash(),
             valid_for_ms: validity(new.valid_for_ms)?,
         };
-        made(self.store.propose(call, ChangeAccess::CreateApiToken(command).into()).await?, secret)
+        with_secret(
+            self.store.propose(call, ChangeAccess::CreateApiToken(command).into()).await?,
+            secret,
+        )
     }
 
     /// Rotates a token's secret. The old secret remains valid for `overlap_ms`, so that clients can switch
@@ -90,7 +93,7 @@ impl ApiTokens {
         valid_for_ms: Option<u64>,
         overlap_ms: Option<u64>,
     ) -> Result<Reply<MadeApiToken>, Error> {
-        let id = changeable::<ApiToken>(call, token)?;
+        let id = authorize_change::<ApiToken>(call, token)?;
         let present = query::scoped::<ApiToken>(self.store.read(call).await?.reader(), &id)?;
         authorize_grant(call, &present.ok_or_else(|| Error::not_found("API token", token))?.grant)?;
         let secret = Secret::random(Purpose::ApiToken, id.clone())?;
@@ -101,7 +104,10 @@ impl ApiTokens {
             valid_for_ms: validity(valid_for_ms)?,
             overlap_ms: overlap_ms.unwrap_or(OVERLAP_MS_DEFAULT),
         };
-        made(self.store.propose(call, ChangeAccess::RotateApiToken(command).into()).await?, secret)
+        with_secret(
+            self.store.propose(call, ChangeAccess::RotateApiToken(command).into()).await?,
+            secret,
+        )
     }
 
     /// Deletes a token and revokes the sessions that were opened with it.
@@ -109,7 +115,7 @@ impl ApiTokens {
     /// # Errors
     /// `not_found`.
     pub async fn delete(&self, call: &Call, token: &str) -> Result<Reply<()>, Error> {
-        let id = changeable::<ApiToken>(call, token)?;
+        let id = authorize_change::<ApiToken>(call, token)?;
         Ok(self.store.propose(call, ChangeAccess::DeleteApiToken(id).into()).await?.map(drop))
     }
 
@@ -126,7 +132,7 @@ impl ApiTokens {
     }
 }
 
-fn made(reply: Reply<Outcome>, secret: Secret) -> Result<Reply<MadeApiToken>, Error> {
+fn with_secret(reply: Reply<Outcome>, secret: Secret) -> Result<Reply<MadeApiToken>, Error> {
     let Outcome::ApiToken(token) = reply.value else {
         return Err(unexpected(&reply.value));
     };
@@ -134,16 +140,16 @@ fn made(reply: Reply<Outcome>, secret: Secret) -> Result<Reply<MadeApiToken>, Er
     Ok(Reply { value: (*token, secret), index: reply.index })
 }
 
-fn validity(asked_ms: Option<u64>) -> Result<u64, Error> {
-    Some(asked_ms.unwrap_or(VALIDITY_MS_DEFAULT)).filter(|ms| VALIDITY_MS.contains(ms)).ok_or_else(
-        || {
+fn validity(requested_ms: Option<u64>) -> Result<u64, Error> {
+    Some(requested_ms.unwrap_or(VALIDITY_MS_DEFAULT))
+        .filter(|ms| VALIDITY_MS.contains(ms))
+        .ok_or_else(|| {
             Error::field(
                 "invalid_validity",
                 "/valid_for_ms",
                 "an API token's lifetime must be between 1 second and 365 days, in ms",
             )
-        },
-    )
+        })
 }
 
 fn networks(given: &[String]) -> Result<Vec<String>, Error> {
@@ -154,9 +160,9 @@ fn networks(given: &[String]) -> Result<Vec<String>, Error> {
             given.len()
         )));
     }
-    let read = |(place, text): (usize, &String)| match text.trim().parse::<Network>() {
+    let read = |(index, text): (usize, &String)| match text.trim().parse::<Network>() {
         Ok(_) => Ok(text.trim().to_owned()),
-        Err(wrong) => Err(invalid(format!("network number {} is {wrong}", place + 1))),
+        Err(error) => Err(invalid(format!("network number {} is {error}", index + 1))),
     };
     given.iter().enumerate().map(read).collect()
 }

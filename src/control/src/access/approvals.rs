@@ -60,7 +60,7 @@ impl Approvals {
         let mut value = query::owned_by::<Approval>(snapshot.reader(), Some(&org_id(org)?))?;
         value.retain(|open| {
             unix_ms() < open.expires_at()
-                && (sees_all || authorize_act(&call.caller, org, &open.act).is_ok())
+                && (sees_all || authorize_action(&call.caller, org, &open.act).is_ok())
         });
         Ok(Reply { value, index: snapshot.index() })
     }
@@ -76,7 +76,7 @@ impl Approvals {
         act: GuardedAct,
         reason: String,
     ) -> Result<Reply<Approval>, Error> {
-        authorize_act(&call.caller, org, &act)?;
+        authorize_action(&call.caller, org, &act)?;
         let id = ScopedId { org: Some(org_id(org)?), id: ulid::Ulid::generate().to_string() };
         self.propose_as_person(call, ChangeAccess::RequestApproval { id, act, reason }).await
     }
@@ -121,7 +121,7 @@ impl Approvals {
         let snapshot = self.read_as_member(call, org).await?;
         let id = ScopedId { org: Some(org_id(org)?), id: approval.to_owned() };
         let found = query::scoped::<Approval>(snapshot.reader(), &id)?;
-        authorize_act(
+        authorize_action(
             &call.caller,
             org,
             &found.ok_or_else(|| Error::not_found("approval", approval))?.act,
@@ -152,7 +152,7 @@ impl Approvals {
     }
 }
 
-fn authorize_act(caller: &Caller, org: &str, act: &GuardedAct) -> Result<(), Error> {
+fn authorize_action(caller: &Caller, org: &str, act: &GuardedAct) -> Result<(), Error> {
     let operation = match act {
         GuardedAct::DeleteOrganization => Operation::DeleteOrganization,
         GuardedAct::ExportCredentials(_) => Operation::ExportCredentials,

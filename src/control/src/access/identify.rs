@@ -55,7 +55,7 @@ impl Authenticator {
 fn caller(state: &dyn Reader, credential: &Credential, now: u64) -> Result<Caller, Error> {
     let (signed_in, until, session) = check(state, credential)?;
     if until <= now || session.as_ref().is_some_and(|session| session.idle_until() <= now) {
-        return Err(ended());
+        return Err(expired_or_revoked());
     }
     let own = |grant| vec![HeldGrant { grant, binding_id: None }];
     let (principal, grants) = match &signed_in {
@@ -93,12 +93,13 @@ fn check(
         }
         Purpose::Interim => {
             let admin = admin(admin_tokens, &secret.id.to_string(), secret.bits.as_slice())?;
-            Ok((admin, secret.id.id.parse().map_err(|_| ended())?, None))
+            Ok((admin, secret.id.id.parse().map_err(|_| expired_or_revoked())?, None))
         }
         Purpose::Session => {
             let session = query::scoped::<Session>(state, &secret.id)?;
-            let session =
-                session.filter(|session| session.secret_hash == secret.hash()).ok_or_else(ended)?;
+            let session = session
+                .filter(|session| session.secret_hash == secret.hash())
+                .ok_or_else(expired_or_revoked)?;
             let (signed_in, until) = match &session.holder {
                 Holder::AdminToken(signed) => {
                     (admin(admin_tokens, &secret.text(), &signed.0)?, u64::MAX)
@@ -115,9 +116,9 @@ fn check(
 
 fn admin(tokens: Option<&Tokens>, text: &str, signed: &[u8]) -> Result<SignedIn, Error> {
     tokens
-        .filter(|tokens| tokens.have_signed(text, signed))
+        .filter(|tokens| tokens.verify_signature(text, signed))
         .map(|_| SignedIn::AdminToken)
-        .ok_or_else(ended)
+        .ok_or_else(expired_or_revoked)
 }
 
 fn api_token(
@@ -126,13 +127,13 @@ fn api_token(
     hash: Hash32,
     address: Option<IpAddr>,
 ) -> Result<(SignedIn, u64), Error> {
-    let token = query::scoped::<ApiToken>(state, id)?.ok_or_else(ended)?;
-    let until = token.end_of(hash).ok_or_else(ended)?;
+    let token = query::scoped::<ApiToken>(state, id)?.ok_or_else(expired_or_revoked)?;
+    let until = token.end_of(hash).ok_or_else(expired_or_revoked)?;
     let mut networks = token.networks.iter().filter_map(|text| text.parse::<Network>().ok());
     let is_within =
         address.is_some_and(|address| networks.any(|network| network.contains(address)));
     if !token.networks.is_empty() && !is_within {
-        return Err(refused("the request came from outside this API token's allowed networks"));
+        return Err(auth_error("the request came from outside this API token's allowed networks"));
     }
     Ok((SignedIn::ApiToken(Box::new(token)), until))
 }
@@ -140,12 +141,12 @@ fn api_token(
 fn check_person(state: &dyn Reader, person: &Person) -> Result<(), Error> {
     if !query::scoped::<Provider>(state, &person.provider)?.is_some_and(|provider| provider.enabled)
     {
-        return Err(refused(
+        return Err(auth_error(
             "the identity provider is disabled or deleted; use another sign-in method",
         ));
     }
     if person.groups.len() > GROUPS_MAX {
-        return Err(refused(format!(
+        return Err(auth_error(format!(
             "the identity provider returned {} groups, but the limit is {GROUPS_MAX}; configure it to send only \
              the groups that have roles here",
             person.groups.len()
@@ -156,7 +157,7 @@ fn check_person(state: &dyn Reader, person: &Person) -> Result<(), Error> {
         .chain(&person.groups)
         .all(|name| is_plain_name(name))
     {
-        return Err(refused(format!(
+        return Err(auth_error(format!(
             "the identity provider returned a name or group that is empty, contains control characters or exceeds \
              {PERSON_NAME_BYTES_MAX} bytes; check the claims selected in the provider's settings"
         )));
@@ -174,12 +175,12 @@ pub(super) fn bindings(state: &dyn Reader, person: &Person) -> Result<Vec<RoleBi
 }
 
 /// Returns the same error for expired, revoked and unknown credentials, so that guessing reveals nothing.
-fn ended() -> Error {
-    refused(
+fn expired_or_revoked() -> Error {
+    auth_error(
         "this token or session has expired or was revoked; sign in again, or request a new token",
     )
 }
 
-fn refused(detail: impl Into<String>) -> Error {
+fn auth_error(detail: impl Into<String>) -> Error {
     Error::new(Kind::Unauthenticated, "unauthenticated", detail)
 }

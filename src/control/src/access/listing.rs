@@ -27,7 +27,7 @@ impl Store {
         listing: &Listing,
         keep: fn(&T) -> bool,
     ) -> Result<Reply<Page<T>>, Error> {
-        let ranges = readable(call, listing)?;
+        let ranges = readable_ranges(call, listing)?;
         let after = listing.after.as_deref().map(ScopedId::parse).transpose().map_err(|_| {
             Error::new(
                 Kind::Invalid,
@@ -59,13 +59,13 @@ impl Store {
     }
 }
 
-fn readable(call: &Call, listing: &Listing) -> Result<Vec<KeyRange>, Error> {
+fn readable_ranges(call: &Call, listing: &Listing) -> Result<Vec<KeyRange>, Error> {
     let check = |resource: Resource<'_>| authorize(&call.caller, Operation::ReadAccess, resource);
     if let Some(org) = &listing.org_id {
         check(Resource::Organization(org))?;
         return Ok(vec![keys::organization_range(&org_id(org)?)]);
     }
-    let Err(refusal) = check(Resource::Platform) else {
+    let Err(denied) = check(Resource::Platform) else {
         return Ok(vec![keys::whole_space()]);
     };
     let own = call
@@ -75,11 +75,11 @@ fn readable(call: &Call, listing: &Listing) -> Result<Vec<KeyRange>, Error> {
         .filter(|org| check(Resource::owner(Some(org))).is_ok());
     Some(own.map(keys::organization_range).collect::<Vec<_>>())
         .filter(|own| !own.is_empty())
-        .ok_or(refusal)
+        .ok_or(denied)
 }
 
 /// Parses a record ID from a path, and denies a caller that may not manage access for the record's owner.
-pub(super) fn changeable<T: Scoped>(call: &Call, id: &str) -> Result<ScopedId, Error> {
+pub(super) fn authorize_change<T: Scoped>(call: &Call, id: &str) -> Result<ScopedId, Error> {
     let id = ScopedId::parse(id).map_err(|_| Error::not_found(T::NOUN, id))?;
     authorize(&call.caller, Operation::ChangeAccess, Resource::owner(id.org.as_ref()))?;
     Ok(id)

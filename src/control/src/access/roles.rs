@@ -10,7 +10,7 @@ use peat_gateway_state::record::{
 use peat_gateway_state::{Outcome, Reader, query};
 
 use super::identify::bindings;
-use super::listing::changeable;
+use super::listing::authorize_change;
 use super::{Listing, Operation, Resource, authorize};
 use crate::formation_ref::FormationRef;
 use crate::store::Store;
@@ -103,7 +103,7 @@ impl Roles {
     /// # Errors
     /// `not_found`.
     pub async fn revoke(&self, call: &Call, binding: &str) -> Result<Reply<()>, Error> {
-        let id = changeable::<RoleBinding>(call, binding)?;
+        let id = authorize_change::<RoleBinding>(call, binding)?;
         Ok(self.store.propose(call, ChangeAccess::WithdrawRole(id).into()).await?.map(drop))
     }
 
@@ -126,9 +126,9 @@ impl Roles {
     pub async fn check_access(
         &self,
         call: &Call,
-        question: Question,
+        request: Question,
     ) -> Result<Reply<Verdict>, Error> {
-        let Question { provider: at, name, groups, operation, org_id, app_id } = question;
+        let Question { provider: at, name, groups, operation, org_id, app_id } = request;
         authorize(&call.caller, Operation::ReadAccess, Resource::owner(org_id.as_ref()))?;
         if let Some(org) = &at.org {
             authorize(&call.caller, Operation::ReadAccess, Resource::owner(Some(org)))?;

@@ -96,11 +96,11 @@ mod tests {
             let text = secret.text();
             let read = Secret::parse(&text).unwrap();
             assert_eq!((read.id.to_string(), read.hash()), (id.to_owned(), secret.hash()));
-            for place in 0..text.len() {
-                assert!(Secret::parse(text.split_at(place).0).is_none());
+            for offset in 0..text.len() {
+                assert!(Secret::parse(text.split_at(offset).0).is_none());
                 for other in ["", "_", ".", ":", "0", "A", "ä", "\0"] {
                     let mut changed = text.to_string();
-                    changed.replace_range(place..=place, other);
+                    changed.replace_range(offset..=offset, other);
                     assert_eq!(Secret::parse(&changed).is_some(), changed == *text, "{changed}");
                 }
             }

@@ -10,7 +10,7 @@ use peat_gateway_state::record::{Holder, Person, SESSION_IDLE_MS, Session, Timed
 use peat_gateway_state::{Actor, Envelope, query};
 use zeroize::Zeroizing;
 
-use super::listing::changeable;
+use super::listing::authorize_change;
 use super::{Authenticator, Caller, Credential, Listing, Purpose, Secret, SignedIn, Tokens};
 use crate::store::Store;
 use crate::{Call, Error, Kind, Page, Reply};
@@ -103,7 +103,7 @@ impl Sessions {
         holder: impl FnOnce(&Secret) -> Holder,
     ) -> Result<Reply<Secret>, Error> {
         let id = format!("{}{}", Session::id_prefix(call.caller.name()), ulid::Ulid::generate());
-        let id = ScopedId { org: home(&call.caller).cloned(), id };
+        let id = ScopedId { org: session_owner(&call.caller).cloned(), id };
         let secret = Secret::random(Purpose::Session, id.clone())?;
         let command =
             OpenSession { id, secret_hash: secret.hash(), holder: holder(&secret), proof };
@@ -118,7 +118,7 @@ impl Sessions {
     /// The errors common to all writes.
     pub async fn sign_out(&self, call: &Call, everywhere: bool) -> Result<Reply<()>, Error> {
         let change = match call.caller.named().and_then(|named| named.session.as_ref()) {
-            _ if everywhere => ChangeAccess::EndOwnSessions(home(&call.caller).cloned()),
+            _ if everywhere => ChangeAccess::EndOwnSessions(session_owner(&call.caller).cloned()),
             Some(session) => ChangeAccess::EndSession(session.id.clone()),
             None => return Ok(Reply { value: (), index: self.store.applied_index() }),
         };
@@ -131,10 +131,10 @@ impl Sessions {
     /// `not_found`.
     pub async fn revoke(&self, call: &Call, session: &str) -> Result<Reply<()>, Error> {
         let own = ScopedId::parse(session).ok().filter(|id| {
-            id.org.as_ref() == home(&call.caller)
+            id.org.as_ref() == session_owner(&call.caller)
                 && id.id.starts_with(&Session::id_prefix(call.caller.name()))
         });
-        let id = own.map_or_else(|| changeable::<Session>(call, session), Ok)?;
+        let id = own.map_or_else(|| authorize_change::<Session>(call, session), Ok)?;
         Ok(self.store.propose(call, ChangeAccess::EndSession(id).into()).await?.map(drop))
     }
 
@@ -171,7 +171,7 @@ impl Sessions {
     pub async fn list_own(&self, call: &Call) -> Result<Reply<Page<Session>>, Error> {
         let snapshot = self.store.read(call).await?;
         let mut items =
-            query::sessions_of(snapshot.reader(), home(&call.caller), call.caller.name())?;
+            query::sessions_of(snapshot.reader(), session_owner(&call.caller), call.caller.name())?;
         items.retain(is_live);
         Ok(Reply { value: Page { items, more: false }, index: snapshot.index() })
     }
@@ -182,7 +182,7 @@ fn is_live(session: &Session) -> bool {
 }
 
 /// Returns the organization that owns a caller's sessions. `None` means the platform.
-fn home(caller: &Caller) -> Option<&OrgId> {
+fn session_owner(caller: &Caller) -> Option<&OrgId> {
     match &caller.named()?.signed_in {
         SignedIn::AdminToken => None,
         SignedIn::ApiToken(token) => token.id.org.as_ref(),

@@ -13,28 +13,28 @@ use peat_gateway_state::{Actor, Envelope, query};
 use super::{Authenticator, Caller, SignedIn};
 
 /// Minimum interval between updates of a session's or API token's last-used time, in ms.
-const NOTE_INTERVAL_MS: u64 = 5 * 60_000;
+const UPDATE_INTERVAL_MS: u64 = 5 * 60_000;
 /// How long a node reports a use of the admin token as a problem, in ms.
 const NOTICE_MS: u64 = 3_600_000;
 
 /// Returns whether a use at `now` should be recorded, given that the last recorded use was at `noted`. Both are
 /// Unix ms.
 pub fn use_is_due(noted: u64, now: u64) -> bool {
-    noted.saturating_add(NOTE_INTERVAL_MS) <= now
+    noted.saturating_add(UPDATE_INTERVAL_MS) <= now
 }
 
 /// This node's record of recently used credentials.
 #[derive(Default)]
 pub(crate) struct Usage {
     /// Credentials with an in-flight last-used update. Each has at most one at a time.
-    being_noted: Mutex<BTreeSet<ScopedId>>,
+    in_flight: Mutex<BTreeSet<ScopedId>>,
     /// Unix time in ms at which this node last accepted the admin token.
     admin_token_used_at: AtomicU64,
 }
 
 impl Usage {
-    fn being_noted(&self) -> MutexGuard<'_, BTreeSet<ScopedId>> {
-        self.being_noted.lock().unwrap_or_else(PoisonError::into_inner)
+    fn in_flight(&self) -> MutexGuard<'_, BTreeSet<ScopedId>> {
+        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -62,7 +62,7 @@ impl Authenticator {
 
     /// Proposes the update in the background, because the request must be served even without a quorum.
     fn write_use(&self, caller: &Caller, id: &ScopedId, note: fn(ScopedId) -> ChangeAccess) {
-        if !self.usage.being_noted().insert(id.clone()) {
+        if !self.usage.in_flight().insert(id.clone()) {
             return;
         }
         let principal = caller.name().to_owned();
@@ -75,7 +75,7 @@ impl Authenticator {
             {
                 tracing::debug!(%error, %id, "failed to record credential use; will retry on its next request");
             }
-            this.usage.being_noted().remove(&id);
+            this.usage.in_flight().remove(&id);
         });
     }
 

@@ -109,7 +109,7 @@ impl AccessLog {
     /// Flushes accesses to the audit log until `drained` signals that no requests remain, then flushes once more.
     pub async fn run(self, drained: CancellationToken) {
         let mut batch = None;
-        let regularly = async {
+        let periodic = async {
             let mut was_failing = false;
             loop {
                 tokio::time::sleep(WRITE_INTERVAL).await;
@@ -120,7 +120,7 @@ impl AccessLog {
                 was_failing = written.is_err();
             }
         };
-        drained.run_until_cancelled(regularly).await;
+        drained.run_until_cancelled(periodic).await;
         let last = tokio::time::timeout(LAST_WRITE_TIMEOUT, self.flush(&mut batch, Duration::ZERO));
         if !matches!(last.await, Ok(Ok(()))) {
             tracing::warn!(
@@ -130,10 +130,10 @@ impl AccessLog {
     }
 
     /// Writes all accesses that are due. Cancel-safe: a batch is retained until it is committed.
-    async fn flush(&self, batch: &mut Batch, rest: Duration) -> Result<(), Error> {
+    async fn flush(&self, batch: &mut Batch, min_age: Duration) -> Result<(), Error> {
         loop {
             let (key, accesses) = batch.get_or_insert_with(|| {
-                (ulid::Ulid::generate().to_string(), self.accesses.take(rest))
+                (ulid::Ulid::generate().to_string(), self.accesses.take(min_age))
             });
             let command = RecordAccesses { accesses: accesses.clone() };
             let is_full = codec::encode(&command).len() >= COMMAND_BYTES;
@@ -144,7 +144,7 @@ impl AccessLog {
             *batch = None;
             // While serving requests, continue immediately only if there is a backlog. Otherwise every read would
             // cause a write.
-            if is_empty || !is_full && !rest.is_zero() {
+            if is_empty || !is_full && !min_age.is_zero() {
                 return Ok(());
             }
         }
@@ -178,11 +178,13 @@ impl Accesses {
         count.requests == 1
     }
 
-    /// Takes one command's worth of the accesses whose last entry is at least `rest` old.
-    fn take(&self, rest: Duration) -> Vec<AccessRecord> {
+    /// Takes one command's worth of the accesses whose last entry is at least `min_age` old.
+    fn take(&self, min_age: Duration) -> Vec<AccessRecord> {
         let (mut records, mut bytes, now) = (Vec::new(), 0, Instant::now());
         self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|access, count| {
-            if bytes >= COMMAND_BYTES || count.written.is_some_and(|written| now - written < rest) {
+            if bytes >= COMMAND_BYTES
+                || count.written.is_some_and(|written| now - written < min_age)
+            {
                 return true;
             }
             if count.requests == 0 {

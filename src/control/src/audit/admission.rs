@@ -25,11 +25,11 @@ impl Audit {
             if let Some(entry) =
                 query::marked_entry(reader, Some(&org), AuditMark::Admission(&app, &node))?
             {
-                return Ok(recorded(&chain, &node, entry));
+                return Ok(from_entry(&chain, &node, entry));
             }
             let certificate = query::certificate(reader, &org, &app, &node)?;
             let found = certificate
-                .map(|certificate| reconstructed(reader, &chain, &certificate))
+                .map(|certificate| from_legacy_entry(reader, &chain, &certificate))
                 .transpose()?;
             found.flatten().ok_or_else(|| Error::not_found("admitted device", node.as_str()))
         };
@@ -37,7 +37,7 @@ impl Audit {
     }
 }
 
-fn recorded(chain: &Chain, node: &MeshNodeId, entry: AuditEntry) -> DeviceAdmission {
+fn from_entry(chain: &Chain, node: &MeshNodeId, entry: AuditEntry) -> DeviceAdmission {
     let detail = |name| entry.detail(name).map(str::to_owned);
     DeviceAdmission {
         node_id: node.to_string(),
@@ -50,7 +50,7 @@ fn recorded(chain: &Chain, node: &MeshNodeId, entry: AuditEntry) -> DeviceAdmiss
 }
 
 /// Finds an admission from before cluster version 7, which has neither a mark nor details.
-fn reconstructed(
+fn from_legacy_entry(
     reader: &dyn Reader,
     chain: &Chain,
     certificate: &Certificate,
@@ -75,6 +75,6 @@ fn reconstructed(
         admitted_by,
         grounds,
         public_key,
-        ..recorded(chain, node_id, entry)
+        ..from_entry(chain, node_id, entry)
     }))
 }

@@ -27,9 +27,9 @@ pub use crate::compat::run_forwarder as run;
 use crate::notices::Notices;
 
 /// Minimum interval between polls for new entries, and the initial retry delay.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// An idle forwarder sleeps for this multiple of its poll's duration, which limits CPU usage with many chains.
-const REST_FACTOR: u32 = 20;
+const IDLE_FACTOR: u32 = 20;
 /// Maximum retry delay.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of entries delivered between two progress reports, and therefore redelivered after a leader
@@ -39,18 +39,18 @@ const STEP_ENTRIES_MAX: usize = 256;
 const STEP_SCANNED_MAX: u64 = 50_000;
 /// Used in place of an event's formation ID, and as the directory name for files. No formation or organization
 /// has this ID.
-const PLACE: &str = "_audit";
+const AUDIT_APP_ID: &str = "_audit";
 /// The name of the notice in `/health`.
 const NOTICE: &str = "audit_forwarding";
 
-type Attempted<T> = Result<T, Box<dyn Error + Send + Sync>>;
+type ForwardResult<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 impl AuditForwarding {
     /// Runs one task per forwarding configuration until this node loses leadership.
     pub async fn run(self, work: LeaderWork, mut node: NodeSettings, notices: Notices) {
-        node.file_sink_root.push(PLACE);
+        node.file_sink_root.push(AUDIT_APP_ID);
         let mut tasks = BTreeMap::new();
-        while work.shutdown.run_until_cancelled(tokio::time::sleep(LOOK_INTERVAL)).await.is_some() {
+        while work.shutdown.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
             let forwardings = match work.look(query::forwardings).await {
                 Ok(forwardings) => forwardings,
                 Err(error) => {
@@ -63,10 +63,10 @@ impl AuditForwarding {
             let notice =
                 || format!("{failing} failing; run `peat-gateway audit forward show` for details");
             notices.note(NOTICE, (failing > 0).then(notice));
-            let mut former = std::mem::take(&mut tasks);
+            let mut previous = std::mem::take(&mut tasks);
             for forwarding in forwardings {
                 let revision = forwarding.revision;
-                let task = former.remove(&revision).unwrap_or_else(|| {
+                let task = previous.remove(&revision).unwrap_or_else(|| {
                     let forwarder = Forwarder {
                         work: work.clone(),
                         resource: self.clone(),
@@ -92,7 +92,7 @@ struct Forwarder {
 impl Forwarder {
     async fn run(mut self) {
         let backoff = ExponentialBuilder::new()
-            .with_min_delay(LOOK_INTERVAL)
+            .with_min_delay(POLL_INTERVAL)
             .with_max_delay(RETRY_DELAY_MAX)
             .without_max_times();
         let (mut destination, mut delays) = (None, backoff.build());
@@ -113,33 +113,33 @@ impl Forwarder {
     }
 
     /// Runs one step for each chain that has new entries, then sleeps unless a backlog remains.
-    async fn round(&mut self, destination: &mut Option<Arc<dyn Destination>>) -> Attempted<()> {
+    async fn round(&mut self, destination: &mut Option<Arc<dyn Destination>>) -> ForwardResult<()> {
         let destination = match destination {
             Some(open) => open,
             None => destination.insert(self.open().await?),
         };
         let (forwarding, began) = (self.forwarding.clone(), Instant::now());
         let backlogs = self.work.look(move |view| backlogs(view, &forwarding)).await?;
-        let mut rest = LOOK_INTERVAL.max(began.elapsed() * REST_FACTOR);
+        let mut idle = POLL_INTERVAL.max(began.elapsed() * IDLE_FACTOR);
         if backlogs.is_empty() && self.forwarding.failure.is_some() {
             self.report(None, None).await?;
         }
         for backlog in backlogs {
             if self.step(destination.as_ref(), &backlog).await? < backlog.last {
-                rest = Duration::ZERO;
+                idle = Duration::ZERO;
             }
         }
-        tokio::time::sleep(rest).await;
+        tokio::time::sleep(idle).await;
         Ok(())
     }
 
-    async fn open(&self) -> Attempted<Arc<dyn Destination>> {
+    async fn open(&self) -> ForwardResult<Arc<dyn Destination>> {
         let owner = self.forwarding.org_id.as_ref();
         let (credentials, _) =
             self.resource.decrypt_credentials(owner, Some(self.forwarding.revision)).await?;
         let org = OrgId::from_trusted(chain_name(owner));
         let opening = OpenContext {
-            writer: format!("{PLACE}/{org}"),
+            writer: format!("{AUDIT_APP_ID}/{org}"),
             epoch: self.work.fence.epoch.unwrap_or_default(),
             ..OpenContext::for_trial(&org, &credentials, &self.node)
         };
@@ -147,7 +147,11 @@ impl Forwarder {
     }
 
     /// Delivers a chain's next entries, and returns the number of the last entry processed.
-    async fn step(&mut self, destination: &dyn Destination, backlog: &Backlog) -> Attempted<u64> {
+    async fn step(
+        &mut self,
+        destination: &dyn Destination,
+        backlog: &Backlog,
+    ) -> ForwardResult<u64> {
         let (unread, checkpoints_only) =
             (backlog.clone(), self.forwarding.settings.checkpoints_only);
         let (events, reached) =
@@ -173,7 +177,7 @@ impl Forwarder {
         &mut self,
         reached: Option<(Option<OrgId>, u64)>,
         failure: Option<String>,
-    ) -> Attempted<()> {
+    ) -> ForwardResult<()> {
         let report = ReportForwarding {
             fence: self.work.fence,
             org_id: self.forwarding.org_id.clone(),
@@ -181,10 +185,10 @@ impl Forwarder {
             reached,
             failure: failure.clone(),
         };
-        if let Outcome::Refused(refusal) =
+        if let Outcome::Refused(rejection) =
             self.work.propose(Command::ReportForwarding(report)).await?.outcome
         {
-            return Err(refusal.detail.into());
+            return Err(rejection.detail.into());
         }
         self.forwarding.failure = failure;
         Ok(())
@@ -252,7 +256,7 @@ fn delivery(chain: Option<&OrgId>, entry: AuditEntry) -> Delivery {
     Delivery {
         sequence: entry.number,
         event_id: entry.hash,
-        app: AppId::from_trusted(PLACE),
+        app: AppId::from_trusted(AUDIT_APP_ID),
         document: DocumentKey::from_trusted(chain_name(chain)),
         kind: AUDIT_KIND,
         observed_at: entry.time,

@@ -65,7 +65,7 @@ impl AuditForwarding {
         mut credentials: Option<SinkCredentials>,
         expected_revision: Option<u64>,
     ) -> Result<Reply<ForwardingStatus>, Error> {
-        let owner = changeable(call, org)?;
+        let owner = authorize_change(call, org)?;
         if settings.all_chains && owner.is_some() {
             let detail = "only the cluster's audit forwarding can include all chains";
             return Err(Error::field(code::INVALID_SETTINGS, "/all_chains", detail));
@@ -82,8 +82,8 @@ impl AuditForwarding {
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));
         }
         settings.sink_type = sink_type.stored();
-        let (former, mut binding) = self.decrypt_credentials(owner.as_ref(), None).await?;
-        let (credentials, made) = complete(credentials, former.signing_secrets, &sink_type)?;
+        let (previous, mut binding) = self.decrypt_credentials(owner.as_ref(), None).await?;
+        let (credentials, generated) = complete(credentials, previous.signing_secrets, &sink_type)?;
         binding.version += 1;
         let credentials = match credentials {
             Some(credentials) => {
@@ -99,7 +99,7 @@ impl AuditForwarding {
             credentials,
         };
         let index = self.store.propose(call, Command::SetForwarding(command)).await?.index;
-        status(&self.store.read_since(index).await?, owner.as_ref(), made)
+        status(&self.store.read_since(index).await?, owner.as_ref(), generated)
     }
 
     /// Stops forwarding a chain.
@@ -110,7 +110,7 @@ impl AuditForwarding {
         expected_revision: Option<u64>,
     ) -> Result<Reply<()>, Error> {
         let command = SetForwarding {
-            org_id: changeable(call, org)?,
+            org_id: authorize_change(call, org)?,
             expected_revision,
             settings: None,
             credentials: None,
@@ -147,7 +147,7 @@ impl AuditForwarding {
 }
 
 /// Authorizes a change and returns the owner of the forwarding configuration.
-fn changeable(call: &Call, org: Option<&str>) -> Result<Option<OrgId>, Error> {
+fn authorize_change(call: &Call, org: Option<&str>) -> Result<Option<OrgId>, Error> {
     authorize(
         &call.caller,
         Operation::ForwardAudit,

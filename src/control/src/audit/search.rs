@@ -17,7 +17,7 @@ const SCANNED_ENTRIES_MAX: u64 = 10_000;
 /// Maximum number of entries scanned per count. The response indicates where to continue.
 pub const COUNTED_ENTRIES_MAX: u64 = 100_000;
 /// Maximum number of entries that an export holds in memory.
-const EXPORTED_AT_ONCE: usize = 1000;
+const EXPORT_PAGE_ENTRIES: usize = 1000;
 
 /// A search filter. An entry must match every condition that is set.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -129,17 +129,19 @@ impl Audit {
                 // Rejections are written up to one window late, so those in the first window may belong to the
                 // previous organization with this ID.
                 let window_ms = refusals::WINDOW.as_secs() * 1000;
-                let founding = query::audit_entry(reader, own.org.as_ref(), own.first)?;
-                search.from = search.from.max(founding.map(|entry| entry.time + window_ms));
+                let creation = query::audit_entry(reader, own.org.as_ref(), own.first)?;
+                search.from = search.from.max(creation.map(|entry| entry.time + window_ms));
             }
             let chain = Chain { org: None, first: 1, head: query::audit_head(reader, None)? };
             AuditPage::begin(reader, chain, &search)?.fill(reader, true, limit, |entry| {
                 // The target is the operation followed by the formation: `peat/enroll/1 acme/alpha`.
-                let place =
-                    entry.target.rsplit_once(' ').and_then(|(_, place)| place.split_once('/'));
+                let formation = entry
+                    .target
+                    .rsplit_once(' ')
+                    .and_then(|(_, formation)| formation.split_once('/'));
                 entry.action == AuditAction::Refused
-                    && place.is_some_and(|place| {
-                        place.0 == org && app.as_ref().is_none_or(|app| place.1 == app)
+                    && formation.is_some_and(|formation| {
+                        formation.0 == org && app.as_ref().is_none_or(|app| formation.1 == app)
                     })
                     && search.matches(entry)
             })
@@ -201,7 +203,7 @@ impl Export {
         let page =
             AuditPage { chain: self.chain.clone(), entries: Vec::new(), left: self.left.clone() };
         let fill = move |reader: &dyn Reader| {
-            page.fill(reader, false, EXPORTED_AT_ONCE, |entry| search.matches(entry))
+            page.fill(reader, false, EXPORT_PAGE_ENTRIES, |entry| search.matches(entry))
         };
         let page = self.store.read_local().await?.read_long(fill).await?.value;
         self.left = page.left.clone();
@@ -249,14 +251,14 @@ impl Search {
     }
 
     fn matches(&self, entry: &AuditEntry) -> bool {
-        let is_refused = !matches!(entry.result.as_str(), "done" | "decided");
+        let is_rejected = !matches!(entry.result.as_str(), "done" | "decided");
         (self.actions.is_empty() || self.actions.contains(&entry.action))
             && self.app.as_ref().is_none_or(|app| formation_of(&entry.target) == Some(app))
             && self.target.as_ref().is_none_or(|target| is_within(&entry.target, target))
             && self
                 .result
                 .as_ref()
-                .is_none_or(|result| *result == entry.result || result == "refused" && is_refused)
+                .is_none_or(|result| *result == entry.result || result == "refused" && is_rejected)
             && self.request_id.as_ref().is_none_or(|id| *id == entry.actor.request_id)
             && self
                 .actor

@@ -96,14 +96,15 @@ impl Schedule {
         while let Some(cluster_id) = self.wait_ready().await {
             // Read before the view is taken, so that the snapshot contains every entry applied
             // before the request.
-            let orders = self.control.orders();
+            let requests = self.control.requests();
             let job = self.job(cluster_id);
             let age = self.age_of_newest(&job, last_saved);
             let left = age.and_then(|age| self.interval.checked_sub(age));
-            if let Some(pause) = left.filter(|left| !left.is_zero() && !self.control.is_ordered()) {
+            if let Some(pause) = left.filter(|left| !left.is_zero() && !self.control.is_requested())
+            {
                 // Holding the job's view would pin old rows on disk while waiting.
                 drop(job);
-                if self.shutdown.run_until_cancelled(self.control.rest(pause)).await.is_none() {
+                if self.shutdown.run_until_cancelled(self.control.wait(pause)).await.is_none() {
                     return;
                 }
                 continue;
@@ -118,11 +119,11 @@ impl Schedule {
             if self.shutdown.is_cancelled() {
                 return;
             }
-            self.control.finished(orders, saved.as_ref().err());
+            self.control.finished(requests, saved.as_ref().err());
             let pause = match saved {
                 Ok(saved) => {
                     last_saved = Some(Instant::now());
-                    self.note(&saved, began.elapsed());
+                    self.record_success(&saved, began.elapsed());
                     continue;
                 }
                 Err(reason) => {
@@ -131,7 +132,7 @@ impl Schedule {
                     self.interval.min(RETRY_DELAY)
                 }
             };
-            if self.shutdown.run_until_cancelled(self.control.rest(pause)).await.is_none() {
+            if self.shutdown.run_until_cancelled(self.control.wait(pause)).await.is_none() {
                 return;
             }
         }
@@ -144,7 +145,7 @@ impl Schedule {
                 return None;
             }
             // A node without a quorum isn't ready, but that is when an operator most needs its state.
-            let is_wanted = self.control.is_ordered()
+            let is_wanted = self.control.is_requested()
                 && !self
                     .handle
                     .health()
@@ -187,7 +188,7 @@ impl Schedule {
         Some(age)
     }
 
-    fn note(&self, saved: &Saved, took: Duration) {
+    fn record_success(&self, saved: &Saved, took: Duration) {
         self.metrics.saved.inc();
         self.metrics.last_success.set(save::unix_seconds(SystemTime::now()));
         self.metrics.last_duration.set(took.as_secs_f64());

@@ -50,7 +50,7 @@ impl Job {
     /// Saves the snapshot. The error message includes a remedy.
     pub(super) fn save(self) -> Result<Saved, String> {
         let directory = self.directory.clone();
-        let failed = |error: io::Error| refused(&directory, &error);
+        let failed = |error: io::Error| describe_io_error(&directory, &error);
         fs::create_dir_all(&directory).map_err(failed)?;
         let path = directory.join(self.name());
         let part = directory.join(format!(".{}.part", self.name()));
@@ -83,7 +83,7 @@ impl Job {
     }
 
     fn write_and_check(self, part: &Path) -> Result<(), String> {
-        let failed = |error: io::Error| refused(&self.directory, &error);
+        let failed = |error: io::Error| describe_io_error(&self.directory, &error);
         let file = create(part).map_err(failed)?;
         let shares_disk = shares_disk(&self.directory, &self.data_dir);
         let guarded = Guarded { file, shares_disk, unchecked: CHECK_BYTES, stop: &self.stop };
@@ -168,7 +168,7 @@ impl OwnFiles {
 
     /// Removes the partial files of interrupted attempts.
     fn remove_parts(&self) -> Result<(), String> {
-        let failed = |error: io::Error| refused(&self.directory, &error);
+        let failed = |error: io::Error| describe_io_error(&self.directory, &error);
         let (prefix, suffix) = (format!(".{}", self.prefix), format!("{}.part", self.suffix));
         for path in self.names(&prefix, &suffix).map_err(failed)? {
             fs::remove_file(path).map_err(failed)?;
@@ -178,7 +178,7 @@ impl OwnFiles {
 
     /// Removes all but the newest `keep` snapshots, and returns how many were removed.
     fn remove_oldest(&self, keep: usize) -> Result<usize, String> {
-        let failed = |error: io::Error| refused(&self.directory, &error);
+        let failed = |error: io::Error| describe_io_error(&self.directory, &error);
         let all = self.list().map_err(failed)?;
         let old = all.len().saturating_sub(keep);
         for path in all.iter().take(old) {
@@ -227,7 +227,7 @@ impl Write for Guarded<'_> {
     }
 }
 
-fn refused(directory: &Path, error: &io::Error) -> String {
+fn describe_io_error(directory: &Path, error: &io::Error) -> String {
     advise(directory, &error.to_string())
 }
 

@@ -16,16 +16,16 @@ const LISTED_MAX: usize = 100;
 
 #[derive(Clone, Default)]
 struct Progress {
-    orders: u64,
-    orders_served: u64,
+    requests: u64,
+    requests_served: u64,
     is_writing: bool,
     next_at: Option<u64>,
     failure: Option<BackupFailure>,
 }
 
 impl Progress {
-    fn is_ordered(&self) -> bool {
-        self.orders > self.orders_served
+    fn is_requested(&self) -> bool {
+        self.requests > self.requests_served
     }
 }
 
@@ -45,7 +45,7 @@ impl BackupControl {
 
     /// Requests an immediate snapshot. Requests that arrive during a snapshot are all served by the next one.
     pub fn order(&self) {
-        self.progress.send_modify(|progress| progress.orders += 1);
+        self.progress.send_modify(|progress| progress.requests += 1);
     }
 
     /// Returns the schedule's state and this node's files. Blocks while reading the directory.
@@ -68,27 +68,27 @@ impl BackupControl {
             directory: self.directory.display().to_string(),
             interval_ms: self.interval_ms,
             keep: self.keep,
-            saving: progress.is_writing || progress.is_ordered(),
+            saving: progress.is_writing || progress.is_requested(),
             next_at: progress.next_at,
             failure: progress.failure,
             snapshots: files.filter_map(describe).take(LISTED_MAX).collect(),
         }
     }
 
-    pub(super) fn orders(&self) -> u64 {
-        self.progress.borrow().orders
+    pub(super) fn requests(&self) -> u64 {
+        self.progress.borrow().requests
     }
 
-    pub(super) fn is_ordered(&self) -> bool {
-        self.progress.borrow().is_ordered()
+    pub(super) fn is_requested(&self) -> bool {
+        self.progress.borrow().is_requested()
     }
 
     /// Waits until `pause` has elapsed or a snapshot is requested.
-    pub(super) async fn rest(&self, pause: Duration) {
+    pub(super) async fn wait(&self, pause: Duration) {
         let next_at = u64::try_from(pause.as_millis()).ok().map(|ms| unix_ms().saturating_add(ms));
         self.progress.send_modify(|progress| progress.next_at = next_at);
         let mut progress = self.progress.subscribe();
-        drop(tokio::time::timeout(pause, progress.wait_for(Progress::is_ordered)).await);
+        drop(tokio::time::timeout(pause, progress.wait_for(Progress::is_requested)).await);
     }
 
     pub(super) fn began(&self) {
@@ -96,11 +96,11 @@ impl BackupControl {
             .send_modify(|progress| (progress.is_writing, progress.next_at) = (true, None));
     }
 
-    /// Records the end of an attempt. `orders` is the request count at the time the attempt started.
-    pub(super) fn finished(&self, orders: u64, failure: Option<&String>) {
+    /// Records the end of an attempt. `requests` is the request count at the time the attempt started.
+    pub(super) fn finished(&self, requests: u64, failure: Option<&String>) {
         self.progress.send_modify(|progress| {
             progress.is_writing = false;
-            progress.orders_served = orders;
+            progress.requests_served = requests;
             progress.failure =
                 failure.map(|reason| BackupFailure { at: unix_ms(), reason: reason.clone() });
         });

@@ -146,13 +146,15 @@ impl Walk<'_> {
         };
         self.leaves(&content, Vec::new());
         for (value, id) in document.get_all(ROOT, wrapper).map_err(Error::internal)? {
-            let Some(rival) = super::history::wrapped_bytes(&value).and_then(ExactJson::parse)
+            let Some(conflicting) =
+                super::history::wrapped_bytes(&value).and_then(ExactJson::parse)
             else {
                 continue;
             };
             let origin = self.origin(document.hash_for_opid(&id))?;
             for field in &mut self.fields {
-                let lost = at(&rival, &field.path).filter(|lost| **lost != field.current.value);
+                let lost =
+                    at(&conflicting, &field.path).filter(|lost| **lost != field.current.value);
                 field.concurrent.extend(lost.map(|lost| plain(lost, origin.clone())));
             }
         }

@@ -77,7 +77,7 @@ impl LoadedDocument<'_> {
     }
 
     pub(super) fn origin(&self, change: &ChangeMetadata<'_>) -> Result<ChangeOrigin, Error> {
-        let (org, app) = (&self.place.org, &self.place.app);
+        let (org, app) = (&self.scope.org, &self.scope.app);
         let arrival = query::arrival(self.reader, (org, app), &self.key, &Hash32(change.hash.0))?;
         let received_from = arrival
             .map(|arrival| query::device_name(self.reader, org, app, &arrival.sender))

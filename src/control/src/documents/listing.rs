@@ -48,19 +48,19 @@ impl Documents {
         position: Position,
         limit: usize,
     ) -> Result<Reply<Page<SummaryView>>, Error> {
-        let (snapshot, place) = self.read_for_listing(call, formation).await?;
+        let (snapshot, scope) = self.read_for_listing(call, formation).await?;
         let list = move |reader: &dyn Reader| {
             let mut found = Vec::new();
             match position {
                 Position::ByKey(after) => {
-                    selection.scan(reader, &place, after.as_ref(), |_, document| {
+                    selection.scan(reader, &scope, after.as_ref(), |_, document| {
                         found.push(document);
                         found.len() <= limit
                     })?
                 }
                 Position::NewestFirst(after) => {
                     let mut newest = BTreeMap::new();
-                    selection.scan(reader, &place, None, |key, document| {
+                    selection.scan(reader, &scope, None, |key, document| {
                         let rank = (document.last_modified, key);
                         if after.as_ref().is_none_or(|after| rank < *after) {
                             newest.insert(rank, document);
@@ -85,10 +85,10 @@ impl Documents {
         formation: (&str, &str),
         selection: Selection,
     ) -> Result<Reply<DocumentCounts>, Error> {
-        let (snapshot, place) = self.read_for_listing(call, formation).await?;
+        let (snapshot, scope) = self.read_for_listing(call, formation).await?;
         let count = move |reader: &dyn Reader| {
             let (mut total, mut collections) = (DocumentCount::default(), BTreeMap::new());
-            selection.scan(reader, &place, None, |key, document| {
+            selection.scan(reader, &scope, None, |key, document| {
                 for count in
                     [&mut total, collections.entry(key.collection().to_owned()).or_default()]
                 {
@@ -116,9 +116,9 @@ impl Documents {
         (org, app): (&str, &str),
     ) -> Result<(Snapshot, FormationRef), Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (place, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
-        place.formation(&snapshot)?;
-        Ok((snapshot, place))
+        let (scope, snapshot) = (FormationRef::parse(org, app)?, self.store.read(call).await?);
+        scope.formation(&snapshot)?;
+        Ok((snapshot, scope))
     }
 }
 
@@ -126,7 +126,7 @@ impl Selection {
     fn scan(
         &self,
         reader: &dyn Reader,
-        place: &FormationRef,
+        scope: &FormationRef,
         after: Option<&DocumentKey>,
         mut visit: impl FnMut(DocumentKey, SummaryView) -> bool,
     ) -> Result<(), Error> {
@@ -138,7 +138,7 @@ impl Selection {
         };
         Ok(query::scan_documents(
             reader,
-            (&place.org, &place.app),
+            (&scope.org, &scope.app),
             &prefix,
             after,
             &mut |key, record| {

@@ -43,7 +43,7 @@ pub struct ReadOptions {
 /// A document that was loaded for one request.
 struct LoadedDocument<'r> {
     reader: &'r dyn Reader,
-    place: FormationRef,
+    scope: FormationRef,
     key: DocumentKey,
     record: Document,
     /// Empty if the document is deleted.
@@ -69,9 +69,9 @@ impl Documents {
         org: &str,
         app: &str,
         key: &str,
-        reading: ReadOptions,
+        options: ReadOptions,
     ) -> Result<Reply<DocumentView>, Error> {
-        self.with_document(call, (org, app), key, move |loaded| loaded.view(&reading)).await
+        self.with_document(call, (org, app), key, move |loaded| loaded.view(&options)).await
     }
 
     /// Loads a document, records the read for the audit log, and renders the document.
@@ -80,55 +80,55 @@ impl Documents {
         call: &Call,
         (org, app): (&str, &str),
         key: &str,
-        show: impl FnOnce(LoadedDocument<'_>) -> Result<T, Error> + Send + 'static,
+        render: impl FnOnce(LoadedDocument<'_>) -> Result<T, Error> + Send + 'static,
     ) -> Result<Reply<T>, Error> {
         authorize(&call.caller, Operation::ReadDocument, Resource::Formation(org, app))?;
-        let (place, target) =
+        let (scope, target) =
             (FormationRef::parse(org, app)?, format!("document/{org}/{app}/{key}"));
         let key = DocumentKey::parse(key).map_err(|_| Error::not_found("document", key))?;
         let (snapshot, access_log, call) =
             (self.store.read(call).await?, self.access_log.clone(), call.clone());
         let load = move |reader: &dyn Reader| {
-            let stored = query::document_content(reader, &place.org, &place.app, &key)?
+            let stored = query::document_content(reader, &scope.org, &scope.app, &key)?
                 .ok_or_else(|| Error::not_found("document", key.as_str()))?;
             access_log.record(
                 &call,
                 reader,
-                Some(&place.org),
+                Some(&scope.org),
                 AuditAction::ReadDocument,
                 target,
             )?;
             let document = peat_gateway_cdc::content::load(&stored)?;
-            show(LoadedDocument { reader, place, key, record: stored.document, document })
+            render(LoadedDocument { reader, scope, key, record: stored.document, document })
         };
         snapshot.read_long(load).await
     }
 }
 
 impl LoadedDocument<'_> {
-    fn view(mut self, reading: &ReadOptions) -> Result<DocumentView, Error> {
+    fn view(mut self, options: &ReadOptions) -> Result<DocumentView, Error> {
         let changes = self.document.stats().num_changes;
         let versions = self.versions()?;
         let mut heads = texts(&self.record.heads);
-        if !reading.heads.is_empty() {
+        if !options.heads.is_empty() {
             let unknown = |_| {
                 Error::not_found(
                     "version of this document with the heads",
-                    &texts(&reading.heads).join(","),
+                    &texts(&options.heads).join(","),
                 )
             };
-            self.document = self.document.fork_at(&reading.heads).map_err(unknown)?;
+            self.document = self.document.fork_at(&options.heads).map_err(unknown)?;
             heads = texts(self.document.get_heads());
         }
         let Document { document_sequence, last_modified, deleted, bytes, .. } = self.record;
-        let content = match reading.form {
+        let content = match options.form {
             _ if deleted => "null".to_owned(),
             Form::Said => value_wrapper::content_text(&self.document),
             Form::Stored => json::document(&self.document).to_string(),
         };
         let content = RawValue::from_string(content).map_err(Error::internal)?;
         let (fields, fields_cut) =
-            reading.with_fields.then(|| fields::list(&self, reading.form)).transpose()?.unzip();
+            options.with_fields.then(|| fields::list(&self, options.form)).transpose()?.unzip();
         let doc_id = self.key.to_string();
         Ok(DocumentView {
             doc_id,

@@ -35,7 +35,7 @@ impl LoadedDocument<'_> {
     }
 
     fn device_names(&self, keys: &[PublicKey]) -> Result<Vec<String>, ReadError> {
-        let (org, app) = (&self.place.org, &self.place.app);
+        let (org, app) = (&self.scope.org, &self.scope.app);
         keys.iter().map(|key| query::device_name(self.reader, org, app, key)).collect()
     }
 }

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
-use super::tokens::{token_refused, usable_token};
+use super::tokens::{token_rejected, usable_token};
 use super::{Applicant, Enrollment, Evidence, FormationRef, check_new_name, node_id, vouching};
 use crate::{Error, Kind, Reply, Snapshot, unexpected};
 
@@ -64,13 +64,13 @@ pub struct Enrolled {
 /// The next step for an applicant, as decided from one view of the state.
 enum Plan {
     /// The device is already enrolled: the earlier response was lost, or an operator approved it.
-    Answer(Box<Certificate>),
+    Existing(Box<Certificate>),
     /// The device is enrolled, and most of its certificate's lifetime has passed. The mesh protocol has no
     /// other way to renew.
     Renew(Box<Certificate>),
     Issue(Box<CertificateSpec>, Entitlement),
     /// The identity provider verifies the credential, and the admission rules decide.
-    AskProvider(Evidence),
+    VerifyWithProvider(Evidence),
     /// Propose this command, which records that the device is pending operator approval.
     Request(Box<Envelope>),
     Wait(Box<EnrollmentRequest>),
@@ -109,9 +109,9 @@ impl Enrollment {
         &self,
         envelope: &Envelope,
     ) -> Result<Reply<Outcome>, Error> {
-        if self.limiter.has_refused(&envelope.actor.source) {
+        if self.limiter.has_rejections(&envelope.actor.source) {
             let snapshot = self.store.read_linearizable(0).await?;
-            foresee(&snapshot, envelope)?;
+            dry_run(&snapshot, envelope)?;
         }
         self.store.propose_envelope(envelope).await
     }
@@ -122,15 +122,15 @@ impl Enrollment {
         applicant: &Applicant,
         mut claim: Option<Claim>,
     ) -> Result<Reply<Admission>, Error> {
-        let place = FormationRef::parse(&applicant.org, &applicant.app)?;
+        let scope = FormationRef::parse(&applicant.org, &applicant.app)?;
         let node = node_id(&applicant.node_id)?;
         // The local state is sufficient for a proposal, because `apply` decides. But this node may be lagging,
         // so rejecting a device or revealing a secret requires a linearizable read.
-        let local = if vouching::shows_foreign_proof(applicant) {
+        let local = if vouching::has_provider_credential(applicant) {
             // Providers are always read from the latest state, so a local plan would be discarded.
             None
         } else {
-            self.prepare(&self.store.read_local().await?, &place, &node, applicant).ok()
+            self.prepare(&self.store.read_local().await?, &scope, &node, applicant).ok()
         };
         let (plan, formation, sealed, index) = match local {
             Some(prepared @ (Plan::Issue(..), ..)) => prepared,
@@ -138,47 +138,47 @@ impl Enrollment {
                 if let Some(claim) = claim.take() {
                     self.cpu_pool.run(move |_| claim.check(unix_ms())).await?;
                 }
-                self.prepare(&self.store.read_linearizable(0).await?, &place, &node, applicant)?
+                self.prepare(&self.store.read_linearizable(0).await?, &scope, &node, applicant)?
             }
         };
         match plan {
-            Plan::Answer(certificate) => {
+            Plan::Existing(certificate) => {
                 let (mesh, _) = self.authority.sign(sealed, None, None).await?;
                 Ok(Reply { value: enrolled(*certificate, mesh, &formation), index })
             }
             Plan::Renew(current) => {
                 let device = (applicant.source.as_str(), applicant.request_id.as_str());
                 let (mesh, renewed) =
-                    self.renew_current(place, &formation, sealed, *current, device).await?;
+                    self.renew_current(scope, &formation, sealed, *current, device).await?;
                 Ok(renewed.map(|certificate| enrolled(certificate, mesh, &formation)))
             }
             Plan::Wait(request) => Ok(Reply { value: Admission::Waiting(request), index }),
             Plan::Request(envelope) => self.record_request(&envelope).await,
             Plan::Issue(wanted, entitlement) => {
-                self.issue_to(applicant, (&place, formation, sealed), *wanted, entitlement, claim)
+                self.issue_to(applicant, (&scope, formation, sealed), *wanted, entitlement, claim)
                     .await
             }
-            Plan::AskProvider(evidence) => {
+            Plan::VerifyWithProvider(evidence) => {
                 let unapproved =
                     |slow_down| Ok(Reply { value: Admission::Unapproved { slow_down }, index });
-                let vouched =
-                    match Box::pin(self.verify_evidence(&place, applicant, evidence, index)).await?
+                let verified =
+                    match Box::pin(self.verify_evidence(&scope, applicant, evidence, index)).await?
                     {
-                        Polled::Done(vouched) => vouched,
+                        Polled::Done(verified) => verified,
                         Polled::Pending => return unapproved(false),
                         Polled::SlowDown => return unapproved(true),
                     };
                 let (allowance, entitlement) =
-                    self.apply_rules(&place, &formation, vouched).await?;
-                let usual_ms = formation.enrollment_settings().certificate_validity_ms;
+                    self.apply_rules(&scope, &formation, verified).await?;
+                let default_ms = formation.enrollment_settings().certificate_validity_ms;
                 let wanted = CertificateSpec {
                     subject: applicant.key,
                     node_id: node,
                     tier: allowance.tier,
                     permissions: allowance.permissions,
-                    validity_ms: allowance.certificate_validity_ms.unwrap_or(usual_ms),
+                    validity_ms: allowance.certificate_validity_ms.unwrap_or(default_ms),
                 };
-                self.issue_to(applicant, (&place, formation, sealed), wanted, entitlement, claim)
+                self.issue_to(applicant, (&scope, formation, sealed), wanted, entitlement, claim)
                     .await
             }
         }
@@ -188,7 +188,7 @@ impl Enrollment {
     async fn issue_to(
         &self,
         applicant: &Applicant,
-        (place, formation, sealed): (&FormationRef, Formation, EncryptedGenesis),
+        (scope, formation, sealed): (&FormationRef, Formation, EncryptedGenesis),
         wanted: CertificateSpec,
         entitlement: Entitlement,
         claim: Option<Claim>,
@@ -197,7 +197,7 @@ impl Enrollment {
             Entitlement::Token { token_id, .. } => actor(applicant, format!("token/{token_id}")),
             Entitlement::Provider { voucher, .. } => {
                 let provider =
-                    ScopedId { org: Some(place.org.clone()), id: voucher.idp_id.clone() };
+                    ScopedId { org: Some(scope.org.clone()), id: voucher.idp_id.clone() };
                 let person = Grantee::person(provider, &voucher.name).to_string();
                 Actor { method: Some(voucher.method.clone()), ..actor(applicant, person) }
             }
@@ -205,16 +205,16 @@ impl Enrollment {
         };
         let (mesh, signed) = self.authority.sign(sealed, Some(wanted), claim).await?;
         let command = Command::IssueCertificate(IssueCertificate {
-            org_id: place.org.clone(),
-            app_id: place.app.clone(),
+            org_id: scope.org.clone(),
+            app_id: scope.app.clone(),
             certificate: signed.ok_or_else(|| Error::internal("nothing was signed"))?,
             entitlement,
         });
         let envelope = Envelope::new(actor, command);
-        let reply = self.propose_for_device(&envelope).await.map_err(as_device_sees_it)?;
+        let reply = self.propose_for_device(&envelope).await.map_err(mask_token_error)?;
         let formation = match formation.enrollment_settings().shares_secret {
             // An operator may have disabled sharing the secret since this node's earlier read.
-            true => place.formation(&self.store.read_since(reply.index).await?)?,
+            true => scope.formation(&self.store.read_since(reply.index).await?)?,
             false => formation,
         };
         match reply.value {
@@ -229,17 +229,17 @@ impl Enrollment {
     fn prepare(
         &self,
         snapshot: &Snapshot,
-        place: &FormationRef,
+        scope: &FormationRef,
         node: &MeshNodeId,
         applicant: &Applicant,
     ) -> Result<(Plan, Formation, EncryptedGenesis, u64), Error> {
-        let formation = place.formation(snapshot)?;
+        let formation = scope.formation(snapshot)?;
         if formation.status == FormationStatus::Suspended {
             let detail = "the formation is suspended; devices can't enroll until it is resumed";
             return Err(Error::new(Kind::Conflict, code::FORMATION_SUSPENDED, detail));
         }
-        let plan = plan(snapshot, place, &formation, node, applicant)?;
-        let sealed = EncryptedGenesis::of(place, &formation, snapshot)?;
+        let plan = plan(snapshot, scope, &formation, node, applicant)?;
+        let sealed = EncryptedGenesis::of(scope, &formation, snapshot)?;
         Ok((plan, formation, sealed, snapshot.index()))
     }
 
@@ -265,13 +265,13 @@ impl Enrollment {
 ///
 /// # Errors
 /// The rejection that `apply` would return. It has no audit entry, so the caller must count it.
-fn foresee(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
+fn dry_run(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
     // Client commands don't depend on the term.
     let position = EntryPosition { index: snapshot.index() + 1, term: 0, time_ms: unix_ms() };
     let mut rows = Overlay::new(snapshot.reader());
     let applied = apply(&mut rows, &position, &codec::encode(envelope)).map_err(Error::internal)?;
     match applied.outcome {
-        Outcome::Refused(refusal) => Err(Error { audited: false, ..refusal.into() }),
+        Outcome::Refused(rejection) => Err(Error { audited: false, ..rejection.into() }),
         outcome => Ok(outcome),
     }
 }
@@ -279,12 +279,12 @@ fn foresee(snapshot: &Snapshot, envelope: &Envelope) -> Result<Outcome, Error> {
 /// Decides the next step for an applicant, based on this view.
 fn plan(
     snapshot: &Snapshot,
-    place: &FormationRef,
+    scope: &FormationRef,
     formation: &Formation,
     node: &MeshNodeId,
     applicant: &Applicant,
 ) -> Result<Plan, Error> {
-    let FormationRef { org, app } = place;
+    let FormationRef { org, app } = scope;
     let (reader, key) = (snapshot.reader(), &applicant.key);
     // The cluster clock doesn't advance while there are no writes.
     let now = query::clock(reader)?.now.max(unix_ms());
@@ -292,15 +292,15 @@ fn plan(
     if let Some(own) = own.filter(|own| own.is_valid_at(now)) {
         let is_due = own.is_due_at(now);
         let own = Box::new(own);
-        return Ok(if is_due { Plan::Renew(own) } else { Plan::Answer(own) });
+        return Ok(if is_due { Plan::Renew(own) } else { Plan::Existing(own) });
     }
     if query::revocation(reader, org, app, key)?.is_some() {
         let detail = "this key was revoked; generate a new key and enroll with it";
         return Err(Error::new(Kind::Forbidden, code::KEY_REVOKED, detail));
     }
     check_new_name(node)?;
-    if let Some(evidence) = vouching::evidence(snapshot, place, formation, applicant)? {
-        return Ok(Plan::AskProvider(evidence));
+    if let Some(evidence) = vouching::evidence(snapshot, scope, formation, applicant)? {
+        return Ok(Plan::VerifyWithProvider(evidence));
     }
     let wanted = |tier, permissions, validity_ms| {
         let (subject, node_id) = (*key, node.clone());
@@ -317,7 +317,7 @@ fn plan(
                 tier: applicant.tier.unwrap_or(OPEN_TIER),
             });
             let envelope = Envelope::new(actor(applicant, "anonymous".to_owned()), command);
-            Ok(match foresee(snapshot, &envelope)? {
+            Ok(match dry_run(snapshot, &envelope)? {
                 // The device is already pending or was denied, so a repeated request writes nothing.
                 Outcome::EnrollmentRequest(request) if request.revision <= snapshot.index() => {
                     Plan::Wait(request)
@@ -325,8 +325,8 @@ fn plan(
                 _ => Plan::Request(Box::new(envelope)),
             })
         }
-        (_, Some(shown)) => {
-            let token = usable_token(snapshot, place, shown, now)?;
+        (_, Some(presented)) => {
+            let token = usable_token(snapshot, scope, presented, now)?;
             let validity_ms = token.certificate_validity_ms.unwrap_or(validity_ms);
             let EnrollmentToken { token_id, secret_hash, tier, permissions, .. } = token;
             let entitlement = Entitlement::Token { token_id, secret_hash };
@@ -343,9 +343,9 @@ fn plan(
 }
 
 /// Returns the same error for a token that `apply` rejected as for one rejected before the proposal.
-fn as_device_sees_it(error: Error) -> Error {
+fn mask_token_error(error: Error) -> Error {
     if error.code == code::TOKEN_REFUSED {
-        Error { audited: error.audited, ..token_refused() }
+        Error { audited: error.audited, ..token_rejected() }
     } else {
         error
     }

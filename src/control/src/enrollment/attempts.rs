@@ -88,14 +88,14 @@ impl EnrollmentLimiter {
     }
 
     /// Counts a rejection.
-    pub(super) fn refused(&self, source: &str, org: &str) {
+    pub(super) fn record_rejection(&self, source: &str, org: &str) {
         let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         Window::count(&mut window.sources, &source_network(source));
         Window::count(&mut window.organizations, org);
     }
 
     /// Returns whether a source was rejected in this window.
-    pub(super) fn has_refused(&self, source: &str) -> bool {
+    pub(super) fn has_rejections(&self, source: &str) -> bool {
         let window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         window.began.elapsed() < WINDOW
             && Window::counted(&window.sources, &source_network(source)) > 0
@@ -119,51 +119,53 @@ impl Enrollment {
     /// Counts a device request that was rejected before it reached the service. Malformed and unsigned requests
     /// count the same as invalid tokens.
     pub fn count_rejection(&self, source: &str, org: &str) {
-        self.limiter.refused(source, org);
+        self.limiter.record_rejection(source, org);
     }
 
     /// Runs a device's request under the rate limits, and counts it if it is rejected.
     pub(super) async fn rate_limited<T>(
         &self,
-        asker: DeviceRequest<'_>,
+        request: DeviceRequest<'_>,
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let DeviceRequest { source, org, .. } = asker;
+        let DeviceRequest { source, org, .. } = request;
         if let Err(too_many) = self.limiter.check(source, org)
-            && !self.is_known(&asker).await
+            && !self.is_known(&request).await
         {
             return Err(too_many);
         }
         let done = work.await;
         // The gateway's own failures, such as overload, don't count against the device.
-        let refused = |error: &Error| {
+        let is_rejection = |error: &Error| {
             !matches!(error.kind, Kind::UnknownOutcome | Kind::Internal)
                 && error.retry_after_seconds().is_none()
         };
-        if done.as_ref().is_err_and(refused) {
-            self.limiter.refused(source, org);
+        if done.as_ref().is_err_and(is_rejection) {
+            self.limiter.record_rejection(source, org);
         }
         done
     }
 
     /// Returns whether a device presents a valid token or a certified key, according to this node's state.
     /// Possession of the key is verified later.
-    async fn is_known(&self, asker: &DeviceRequest<'_>) -> bool {
-        if let Some(applicant) = asker.applicant
+    async fn is_known(&self, request: &DeviceRequest<'_>) -> bool {
+        if let Some(applicant) = request.applicant
             && matches!(Box::pin(self.has_signed_credential(applicant)).await, Ok(true))
         {
             return true;
         }
-        let Ok(place) = FormationRef::parse(asker.org, asker.app) else { return false };
+        let Ok(scope) = FormationRef::parse(request.org, request.app) else { return false };
         let Ok(snapshot) = self.store.read_local().await else { return false };
         let now = unix_ms();
-        let token = asker.applicant.and_then(|applicant| applicant.token.as_deref());
-        if token.is_some_and(|shown| usable_token(&snapshot, &place, shown, now).is_ok()) {
+        let token = request.applicant.and_then(|applicant| applicant.token.as_deref());
+        if token.is_some_and(|presented| usable_token(&snapshot, &scope, presented, now).is_ok()) {
             return true;
         }
-        let node = MeshNodeId::from_trusted(asker.node_id);
-        let own = query::certificate(snapshot.reader(), &place.org, &place.app, &node);
-        own.is_ok_and(|own| own.is_some_and(|own| own.subject == asker.key && own.is_valid_at(now)))
+        let node = MeshNodeId::from_trusted(request.node_id);
+        let own = query::certificate(snapshot.reader(), &scope.org, &scope.app, &node);
+        own.is_ok_and(|own| {
+            own.is_some_and(|own| own.subject == request.key && own.is_valid_at(now))
+        })
     }
 }
 
@@ -176,19 +178,19 @@ mod tests {
         let attempts = EnrollmentLimiter::default();
         for _ in 0..PER_SOURCE_MAX {
             attempts.check("192.0.2.1", "acme").unwrap();
-            attempts.refused("192.0.2.1", "acme");
+            attempts.record_rejection("192.0.2.1", "acme");
         }
-        let refused = attempts.check("192.0.2.1", "acme").unwrap_err();
-        assert_eq!((refused.kind, refused.code.as_ref()), (Kind::TooMany, "too_many_attempts"));
+        let error = attempts.check("192.0.2.1", "acme").unwrap_err();
+        assert_eq!((error.kind, error.code.as_ref()), (Kind::TooMany, "too_many_attempts"));
         attempts.check("192.0.2.2", "acme").unwrap();
-        assert!(attempts.has_refused("192.0.2.1") && !attempts.has_refused("192.0.2.2"));
+        assert!(attempts.has_rejections("192.0.2.1") && !attempts.has_rejections("192.0.2.2"));
     }
 
     #[test]
     fn addresses_in_one_ipv6_network_count_as_one_source() {
         let attempts = EnrollmentLimiter::default();
         for number in 0..PER_SOURCE_MAX {
-            attempts.refused(&format!("2001:db8::{number:x}"), "acme");
+            attempts.record_rejection(&format!("2001:db8::{number:x}"), "acme");
         }
         assert!(attempts.check("2001:db8::ffff", "acme").is_err());
         attempts.check("2001:db8:0:1::", "acme").unwrap();
@@ -199,11 +201,11 @@ mod tests {
         let attempts = EnrollmentLimiter::default();
         for number in 0..PER_ORGANIZATION_MAX {
             attempts.check(&number.to_string(), "acme").unwrap();
-            attempts.refused(&number.to_string(), "acme");
+            attempts.record_rejection(&number.to_string(), "acme");
         }
         assert!(attempts.check("another", "acme").is_err());
         for number in 0..2 * COUNTED_MAX {
-            attempts.refused(&format!("source {number}"), &format!("org {number}"));
+            attempts.record_rejection(&format!("source {number}"), &format!("org {number}"));
         }
         let window = attempts.0.lock().unwrap();
         assert!(window.sources.len() <= COUNTED_MAX + 1);

@@ -46,7 +46,7 @@ pub(crate) struct GenesisCache(Option<(EncryptedGenesis, Genesis, Mesh)>);
 /// A formation's encrypted genesis and the values of its binding, read from a single view.
 #[derive(PartialEq, Eq)]
 pub(super) struct EncryptedGenesis {
-    place: FormationRef,
+    scope: FormationRef,
     mesh_id: String,
     genesis: SealedSecret,
     seal_domain: [u8; 16],
@@ -54,19 +54,19 @@ pub(super) struct EncryptedGenesis {
 
 impl EncryptedGenesis {
     pub(super) fn of(
-        place: &FormationRef,
+        scope: &FormationRef,
         formation: &Formation,
         snapshot: &Snapshot,
     ) -> Result<Self, Error> {
-        let genesis = query::genesis(snapshot.reader(), &place.org, &place.app)?
-            .ok_or_else(|| Error::not_found("formation", place.app.as_str()))?;
-        let (place, mesh_id) = (place.clone(), formation.mesh_id.clone());
-        Ok(Self { place, mesh_id, genesis, seal_domain: seal_domain(snapshot)? })
+        let genesis = query::genesis(snapshot.reader(), &scope.org, &scope.app)?
+            .ok_or_else(|| Error::not_found("formation", scope.app.as_str()))?;
+        let (scope, mesh_id) = (scope.clone(), formation.mesh_id.clone());
+        Ok(Self { scope, mesh_id, genesis, seal_domain: seal_domain(snapshot)? })
     }
 
     fn binding(&self) -> Binding<'_> {
         let (kind, version) = (SecretKind::Genesis, self.genesis.record_version);
-        binding(self.seal_domain, &self.place.org, kind, self.place.app.as_str(), version)
+        binding(self.seal_domain, &self.scope.org, kind, self.scope.app.as_str(), version)
     }
 }
 
@@ -97,9 +97,9 @@ impl Authority {
         self.keyring.keep_warm(&sealed.binding(), &sealed.genesis.envelope).await?;
         let keyring = self.keyring.clone();
         let runtime = tokio::runtime::Handle::current();
-        let signing = self.cpu_pool.run(move |desk| {
+        let signing = self.cpu_pool.run(move |cache| {
             claim.map_or(Ok(()), |claim| claim.check(unix_ms()))?;
-            if desk.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
+            if cache.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
                 let (binding, mesh_id) = (sealed.binding(), &sealed.mesh_id);
                 let opening = keyring.open_genesis(&binding, &sealed.genesis.envelope, mesh_id);
                 let genesis = runtime.block_on(opening)?;
@@ -108,9 +108,9 @@ impl Authority {
                     authority: PublicKey(genesis.authority_public_key()),
                     formation_secret: genesis.formation_secret(),
                 };
-                desk.0 = Some((sealed, genesis, mesh));
+                cache.0 = Some((sealed, genesis, mesh));
             }
-            let (_, genesis, mesh) = desk.0.as_ref().expect("the genesis was decrypted above");
+            let (_, genesis, mesh) = cache.0.as_ref().expect("the genesis was decrypted above");
             let signed = wanted.map(|wanted| sign(genesis, wanted)).transpose()?;
             Ok((mesh.clone(), signed))
         });

@@ -89,9 +89,9 @@ impl Certificates {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<Certificate>>, Error> {
-        let asked = (call, Operation::ReadCertificate);
+        let access = (call, Operation::ReadCertificate);
         let page = (after.map(MeshNodeId::from_trusted), limit);
-        self.store.page_of_formation(asked, (org, app), page, query::certificates).await
+        self.store.page_of_formation(access, (org, app), page, query::certificates).await
     }
 
     /// Returns up to `limit` valid certificates that expire within the given time, soonest first.
@@ -107,12 +107,12 @@ impl Certificates {
         limit: usize,
     ) -> Result<Reply<Vec<Certificate>>, Error> {
         authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
-        place.formation(&snapshot)?;
+        scope.formation(&snapshot)?;
         let now = unix_ms();
         let until = now.saturating_add(within_ms);
-        let FormationRef { org, app } = &place;
+        let FormationRef { org, app } = &scope;
         let value = query::certificates_expiring(snapshot.reader(), org, app, now, until, limit)?;
         Ok(Reply { value, index: snapshot.index() })
     }
@@ -129,10 +129,10 @@ impl Certificates {
         node: &str,
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::ReadCertificate, Resource::Formation(org, app))?;
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
-        place.formation(&snapshot)?;
-        let FormationRef { org, app } = &place;
+        scope.formation(&snapshot)?;
+        let FormationRef { org, app } = &scope;
         let node_id = MeshNodeId::from_trusted(node);
         let value = query::certificate(snapshot.reader(), org, app, &node_id)?
             .ok_or_else(|| Error::not_found("certificate of", node))?;
@@ -152,26 +152,26 @@ impl Certificates {
         new: NewCertificate,
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let node_id = node_id(&new.node_id)?;
         check_validity("/certificate_validity_ms", new.validity_ms)?;
         let (validity_ms, sealed) = {
             let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-            let formation = place.formation(&snapshot)?;
-            let FormationRef { org, app } = &place;
+            let formation = scope.formation(&snapshot)?;
+            let FormationRef { org, app } = &scope;
             let present = query::certificate(snapshot.reader(), org, app, &node_id)?;
             if present.is_none_or(|present| present.subject != new.key) {
                 check_new_name(&node_id)?;
             }
             let settings = formation.enrollment_settings();
             let validity_ms = new.validity_ms.unwrap_or(settings.certificate_validity_ms);
-            (validity_ms, EncryptedGenesis::of(&place, &formation, &snapshot)?)
+            (validity_ms, EncryptedGenesis::of(&scope, &formation, &snapshot)?)
         };
         let NewCertificate { key: subject, tier, permissions, .. } = new;
         let wanted = CertificateSpec { subject, node_id, tier, permissions, validity_ms };
         let (_, signed) = self.authority.sign(sealed, Some(wanted), None).await?;
         let signed = signed.ok_or_else(|| Error::internal("nothing was signed"))?;
-        let command = issue(place, signed, Entitlement::Operator);
+        let command = issue(scope, signed, Entitlement::Operator);
         certificate(self.store.propose(call, command).await?)
     }
 
@@ -187,12 +187,12 @@ impl Certificates {
         encoded: Vec<u8>,
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::IssueCertificate, Resource::Formation(org, app))?;
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let found = read(&encoded)?;
         let claims = found.claims();
         let mesh_id = {
             let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-            place.formation(&snapshot)?.mesh_id
+            scope.formation(&snapshot)?.mesh_id
         };
         if claims.mesh_id != mesh_id {
             let detail =
@@ -209,7 +209,7 @@ impl Certificates {
             issuer: PublicKey(found.issuer_key()),
             encoded: found.encode(),
         };
-        let command = issue(place, signed, Entitlement::Delegate);
+        let command = issue(scope, signed, Entitlement::Delegate);
         certificate(self.store.propose(call, command).await?)
     }
 
@@ -253,9 +253,9 @@ impl Certificates {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<Revocation>>, Error> {
-        let asked = (call, Operation::ReadCertificate);
+        let access = (call, Operation::ReadCertificate);
         let page = (after.and_then(PublicKey::from_hex), limit);
-        self.store.page_of_formation(asked, (org, app), page, query::revocations).await
+        self.store.page_of_formation(access, (org, app), page, query::revocations).await
     }
 }
 
@@ -273,13 +273,13 @@ impl Enrollment {
         let claims = presented.as_ref().map(MeshCertificate::claims);
         let key = PublicKey(claims.map_or([0; 32], |claims| claims.subject_key));
         let node_id = claims.map_or("", |claims| claims.node_id.as_str());
-        let asker = DeviceRequest { source, org, app, node_id, key, applicant: None };
-        self.rate_limited(asker, self.verify_and_renew(&renewal)).await
+        let request = DeviceRequest { source, org, app, node_id, key, applicant: None };
+        self.rate_limited(request, self.verify_and_renew(&renewal)).await
     }
 
     async fn verify_and_renew(&self, renewal: &Renewal) -> Result<Reply<Certificate>, Error> {
         let Renewal { org, app, certificate: encoded, proof, source, request_id } = renewal;
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let presented = read(encoded)?;
         let claims = presented.claims();
         let key = PublicKey(claims.subject_key);
@@ -288,11 +288,11 @@ impl Enrollment {
         let node = node_id(&claims.node_id)?;
         let (formation, current, sealed, index) = {
             let snapshot = self.store.read_linearizable(0).await?;
-            let formation = place.formation(&snapshot)?;
-            let current = query::certificate(snapshot.reader(), &place.org, &place.app, &node)?
+            let formation = scope.formation(&snapshot)?;
+            let current = query::certificate(snapshot.reader(), &scope.org, &scope.app, &node)?
                 .filter(|current| current.subject == key)
                 .ok_or_else(|| Error::not_found("certificate of", node.as_str()))?;
-            let sealed = EncryptedGenesis::of(&place, &formation, &snapshot)?;
+            let sealed = EncryptedGenesis::of(&scope, &formation, &snapshot)?;
             (formation, current, sealed, snapshot.index())
         };
         let now = unix_ms();
@@ -300,14 +300,14 @@ impl Enrollment {
             return Ok(Reply { value: current, index });
         }
         let device = (source.as_str(), request_id.as_str());
-        let (_, renewed) = self.renew_current(place, &formation, sealed, current, device).await?;
+        let (_, renewed) = self.renew_current(scope, &formation, sealed, current, device).await?;
         Ok(renewed)
     }
 
     /// Signs and proposes the successor of `current`. The source and request ID are for the audit log.
     pub(super) async fn renew_current(
         &self,
-        place: FormationRef,
+        scope: FormationRef,
         formation: &Formation,
         sealed: EncryptedGenesis,
         current: Certificate,
@@ -325,8 +325,8 @@ impl Enrollment {
         let wanted = CertificateSpec { subject, node_id, tier, permissions, validity_ms };
         let (mesh, signed) = self.authority.sign(sealed, Some(wanted), None).await?;
         let command = Command::RenewCertificate(RenewCertificate {
-            org_id: place.org,
-            app_id: place.app,
+            org_id: scope.org,
+            app_id: scope.app,
             certificate: signed.ok_or_else(|| Error::internal("nothing was signed"))?,
             current_serial: serial,
         });
@@ -345,11 +345,11 @@ fn read(encoded: &[u8]) -> Result<MeshCertificate, Error> {
 }
 
 pub(super) fn issue(
-    place: FormationRef,
+    scope: FormationRef,
     certificate: SignedCertificate,
     entitlement: Entitlement,
 ) -> Command {
-    let FormationRef { org: org_id, app: app_id } = place;
+    let FormationRef { org: org_id, app: app_id } = scope;
     Command::IssueCertificate(IssueCertificate { org_id, app_id, certificate, entitlement })
 }
 

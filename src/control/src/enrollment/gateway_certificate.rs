@@ -37,10 +37,10 @@ impl GatewayCertificates {
         app: &str,
         key: PublicKey,
     ) -> Result<Option<Certificate>, Error> {
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let node = node_id(&self.mesh_node_name)?;
         let snapshot = self.store.read_linearizable(0).await?;
-        let found = query::certificate(snapshot.reader(), &place.org, &place.app, &node)?;
+        let found = query::certificate(snapshot.reader(), &scope.org, &scope.app, &node)?;
         Ok(found.filter(|found| found.subject == key && found.is_valid_at(unix_ms())))
     }
 
@@ -61,12 +61,12 @@ impl GatewayCertificates {
         if let Some(current) = current.filter(|current| !current.is_due_at(unix_ms())) {
             return Ok(current);
         }
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let (validity_ms, sealed) = {
             let snapshot = self.store.read_linearizable(0).await?;
-            let formation = place.formation(&snapshot)?;
+            let formation = scope.formation(&snapshot)?;
             let validity_ms = formation.enrollment_settings().certificate_validity_ms;
-            (validity_ms, EncryptedGenesis::of(&place, &formation, &snapshot)?)
+            (validity_ms, EncryptedGenesis::of(&scope, &formation, &snapshot)?)
         };
         let wanted = CertificateSpec {
             subject: key,
@@ -78,7 +78,7 @@ impl GatewayCertificates {
         };
         let (_, signed) = self.authority.sign(sealed, Some(wanted), None).await?;
         let signed = signed.ok_or_else(|| Error::internal("nothing was signed"))?;
-        let command = issue(place, signed, Entitlement::Operator);
+        let command = issue(scope, signed, Entitlement::Operator);
         let Reply { value, .. } =
             certificate(self.store.propose_envelope(&Envelope::new(actor, command)).await?)?;
         Ok(value)

@@ -55,9 +55,9 @@ impl EnrollmentRequests {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<EnrollmentRequest>>, Error> {
-        let asked = (call, Operation::ReadEnrollment);
+        let access = (call, Operation::ReadEnrollment);
         let page = (after.and_then(PublicKey::from_hex), limit);
-        self.store.page_of_formation(asked, (org, app), page, query::enrollment_requests).await
+        self.store.page_of_formation(access, (org, app), page, query::enrollment_requests).await
     }
 
     /// Admits a pending device. The device's next request returns the certificate.
@@ -74,17 +74,17 @@ impl EnrollmentRequests {
         approval: Approval,
     ) -> Result<Reply<Certificate>, Error> {
         authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
-        let place = FormationRef::parse(org, app)?;
+        let scope = FormationRef::parse(org, app)?;
         let subject = public_key(key)?;
         check_validity("/certificate_validity_ms", approval.validity_ms)?;
         let (wanted, sealed) = {
             let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-            let formation = place.formation(&snapshot)?;
-            let FormationRef { org, app } = &place;
+            let formation = scope.formation(&snapshot)?;
+            let FormationRef { org, app } = &scope;
             let request = query::enrollment_request(snapshot.reader(), org, app, &subject)?;
             // An approval removes its request, so a retry would find none.
             if request.is_none()
-                && let Some(kept) = kept_certificate(&snapshot, call)?
+                && let Some(kept) = certificate_of_earlier_attempt(&snapshot, call)?
             {
                 return Ok(Reply { value: kept, index: snapshot.index() });
             }
@@ -108,12 +108,12 @@ impl EnrollmentRequests {
                 permissions: approval.permissions,
                 validity_ms: approval.validity_ms.unwrap_or(validity_ms),
             };
-            (wanted, EncryptedGenesis::of(&place, &formation, &snapshot)?)
+            (wanted, EncryptedGenesis::of(&scope, &formation, &snapshot)?)
         };
         let (_, signed) = self.authority.sign(sealed, Some(wanted), None).await?;
         let command = Command::IssueCertificate(IssueCertificate {
-            org_id: place.org,
-            app_id: place.app,
+            org_id: scope.org,
+            app_id: scope.app,
             certificate: signed.ok_or_else(|| Error::internal("nothing was signed"))?,
             entitlement: Entitlement::Request,
         });
@@ -171,10 +171,14 @@ impl EnrollmentRequests {
 }
 
 /// Returns the certificate from the idempotency record of an earlier attempt of this request.
-fn kept_certificate(snapshot: &Snapshot, call: &Call) -> Result<Option<Certificate>, Error> {
-    let Some(asked) = &call.idempotency else { return Ok(None) };
-    let kept = query::idempotency_record(snapshot.reader(), &call.actor().principal, &asked.key)?;
-    let kept = kept.filter(|kept| kept.request_digest == asked.request_digest);
+fn certificate_of_earlier_attempt(
+    snapshot: &Snapshot,
+    call: &Call,
+) -> Result<Option<Certificate>, Error> {
+    let Some(idempotency) = &call.idempotency else { return Ok(None) };
+    let kept =
+        query::idempotency_record(snapshot.reader(), &call.actor().principal, &idempotency.key)?;
+    let kept = kept.filter(|kept| kept.request_digest == idempotency.request_digest);
     match kept.map(|kept| codec::decode(&kept.outcome)).transpose().map_err(Error::internal)? {
         Some(Outcome::Certificate(certificate)) => Ok(Some(*certificate)),
         _ => Ok(None),

@@ -14,7 +14,7 @@ use crate::{Error, Snapshot};
 
 /// Maximum number of organizations whose parsed rules a node caches. When exceeded, the cache is cleared and
 /// rules are parsed again on demand.
-const KEPT_MAX: usize = 128;
+const CACHED_MAX: usize = 128;
 
 /// A stored rule with its condition parsed.
 #[derive(Clone, Debug)]
@@ -45,14 +45,14 @@ impl Rule {
         Ok(Self { condition: written.compile().map_err(Error::internal)?, written, stored })
     }
 
-    pub(super) fn verdict(&self, case: RuleInput<'_>) -> Verdict {
-        if !self.stored.terms.covers_formation(case.app) {
+    pub(super) fn verdict(&self, input: RuleInput<'_>) -> Verdict {
+        if !self.stored.terms.covers_formation(input.app) {
             return Verdict::OtherFormation;
         }
-        if case.idp_id.is_some_and(|idp_id| !self.stored.terms.covers_provider(idp_id)) {
+        if input.idp_id.is_some_and(|idp_id| !self.stored.terms.covers_provider(idp_id)) {
             return Verdict::OtherProvider;
         }
-        match self.condition.evaluate(case.claims) {
+        match self.condition.evaluate(input.claims) {
             Truth::True => Verdict::Matches,
             Truth::False => Verdict::NoMatch,
             Truth::Unknown => Verdict::ClaimMissing,
@@ -68,8 +68,8 @@ pub(super) struct RuleSet {
 
 impl RuleSet {
     /// Returns the deciding rule, which is the first that matches.
-    pub(super) fn deciding(&self, case: RuleInput<'_>) -> Option<&Rule> {
-        self.rules.iter().find(|rule| rule.verdict(case) == Verdict::Matches)
+    pub(super) fn deciding(&self, input: RuleInput<'_>) -> Option<&Rule> {
+        self.rules.iter().find(|rule| rule.verdict(input) == Verdict::Matches)
     }
 }
 
@@ -82,16 +82,16 @@ impl RuleSetCache {
     pub(super) fn of(&self, snapshot: &Snapshot, org: &OrgId) -> Result<Arc<RuleSet>, Error> {
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let revision = query::rules_revision(snapshot.reader(), org)?;
-        if let Some(kept) = lock().get(org).filter(|kept| kept.revision == revision) {
-            return Ok(kept.clone());
+        if let Some(cached) = lock().get(org).filter(|cached| cached.revision == revision) {
+            return Ok(cached.clone());
         }
         let rules = query::rules(snapshot.reader(), org)?.into_iter().map(Rule::parse);
-        let rulebook = Arc::new(RuleSet { revision, rules: rules.collect::<Result<_, _>>()? });
-        let mut kept = lock();
-        if kept.len() >= KEPT_MAX {
-            kept.clear();
+        let rule_set = Arc::new(RuleSet { revision, rules: rules.collect::<Result<_, _>>()? });
+        let mut cached = lock();
+        if cached.len() >= CACHED_MAX {
+            cached.clear();
         }
-        kept.insert(org.clone(), rulebook.clone());
-        Ok(rulebook)
+        cached.insert(org.clone(), rule_set.clone());
+        Ok(rule_set)
     }
 }

@@ -155,21 +155,21 @@ impl Rules {
         specimen: Specimen,
     ) -> Result<Reply<Simulation>, Error> {
         authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
-        let place = FormationRef::parse(org, app)?;
-        let (rulebook, index) = {
+        let scope = FormationRef::parse(org, app)?;
+        let (rule_set, index) = {
             let snapshot = self.store.read(call).await?;
-            place.formation(&snapshot)?;
-            (self.rule_sets.of(&snapshot, &place.org)?, snapshot.index())
+            scope.formation(&snapshot)?;
+            (self.rule_sets.of(&snapshot, &scope.org)?, snapshot.index())
         };
         let among =
-            DeviceProviders { org: &place.org, idp_id: idp_id.as_deref(), min_index: index };
+            DeviceProviders { org: &scope.org, idp_id: idp_id.as_deref(), min_index: index };
         let (name, idp_id, claims) = match specimen {
             Specimen::Claims(claims) => (None, idp_id, claims),
             Specimen::Proof(proof) => match self.providers.verify(among, &proof).await {
-                Ok(vouched) => (
-                    Some(vouched.identity.name),
-                    Some(vouched.provider.id),
-                    vouched.identity.claims,
+                Ok(verified) => (
+                    Some(verified.identity.name),
+                    Some(verified.provider.id),
+                    verified.identity.claims,
                 ),
                 // The administrator's client would interpret a 401 as its own session having expired.
                 Err(error) if error.kind == Kind::Unauthenticated => {
@@ -180,10 +180,10 @@ impl Rules {
             },
         };
         let simulate = move || {
-            let case = RuleInput { app: &place.app, idp_id: idp_id.as_deref(), claims: &claims };
-            let deciding = rulebook.deciding(case).cloned();
+            let input = RuleInput { app: &scope.app, idp_id: idp_id.as_deref(), claims: &claims };
+            let deciding = rule_set.deciding(input).cloned();
             let verdicts =
-                rulebook.rules.iter().map(|rule| (rule.clone(), rule.verdict(case))).collect();
+                rule_set.rules.iter().map(|rule| (rule.clone(), rule.verdict(input))).collect();
             Simulation { refusal: None, name, idp_id, claims, deciding, verdicts }
         };
         Ok(Reply { value: self.cpu_pool.run(move |_| Ok(simulate())).await?, index })

@@ -135,9 +135,9 @@ impl EnrollmentTokens {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<EnrollmentToken>>, Error> {
-        let asked = (call, Operation::ReadToken);
+        let access = (call, Operation::ReadToken);
         let page = (after.map(TokenId::from_trusted), limit);
-        self.store.page_of_formation(asked, (org, app), page, query::tokens).await
+        self.store.page_of_formation(access, (org, app), page, query::tokens).await
     }
 
     /// Returns a token, without its secret.
@@ -221,21 +221,21 @@ fn token(reply: Reply<Outcome>) -> Result<Reply<EnrollmentToken>, Error> {
 /// Looks up a presented token. The error doesn't reveal why a token is unusable.
 pub(super) fn usable_token(
     snapshot: &Snapshot,
-    place: &FormationRef,
-    shown: &str,
+    scope: &FormationRef,
+    presented: &str,
     now: u64,
 ) -> Result<EnrollmentToken, Error> {
-    let token = match PresentedToken::parse(shown) {
-        Some(shown) => query::token(snapshot.reader(), &place.org, &shown.token_id)?
-            .filter(|token| token.secret_hash.0.ct_eq(&shown.secret_hash.0).into()),
+    let token = match PresentedToken::parse(presented) {
+        Some(presented) => query::token(snapshot.reader(), &scope.org, &presented.token_id)?
+            .filter(|token| token.secret_hash.0.ct_eq(&presented.secret_hash.0).into()),
         None => None,
     };
     token
-        .filter(|token| token.app_id == place.app && token.is_usable_at(now))
-        .ok_or_else(token_refused)
+        .filter(|token| token.app_id == scope.app && token.is_usable_at(now))
+        .ok_or_else(token_rejected)
 }
 
-pub(super) fn token_refused() -> Error {
+pub(super) fn token_rejected() -> Error {
     let detail = "the enrollment token is unknown, revoked, used up or expired; request a new one";
     Error::new(Kind::Unauthenticated, code::TOKEN_REFUSED, detail)
 }
@@ -246,8 +246,11 @@ mod tests {
 
     #[test]
     fn only_well_formed_tokens_are_parsed() {
-        let shown = PresentedToken::parse("peat_01J9ZQ_abcdef").unwrap();
-        assert_eq!((shown.token_id.as_str(), shown.secret_hash), ("01J9ZQ", hash("abcdef")));
+        let presented = PresentedToken::parse("peat_01J9ZQ_abcdef").unwrap();
+        assert_eq!(
+            (presented.token_id.as_str(), presented.secret_hash),
+            ("01J9ZQ", hash("abcdef"))
+        );
         for other in
             ["", "peat_", "peat_x", "peat__", "peat_a b_c", "Bearer peat_a_b", "eyJhbGciOi.x.y"]
         {

@@ -16,16 +16,16 @@ pub(super) fn of_renewal(
     formation: &Formation,
     current: &Certificate,
 ) -> Result<u64, Error> {
-    let usual_ms = formation.enrollment_settings().certificate_validity_ms;
+    let default_ms = formation.enrollment_settings().certificate_validity_ms;
     // A delegate's certificate might not be backdated, and the result must not be 0.
     let span_ms = current.expires_at.saturating_sub(current.issued_at);
     let own_ms = span_ms.saturating_sub(BACKDATED_MS).max(*VALIDITY_MS.start());
-    let shorter_ms = if usual_ms == 0 { own_ms } else { own_ms.min(usual_ms) };
+    let shorter_ms = if default_ms == 0 { own_ms } else { own_ms.min(default_ms) };
     Ok(match &current.grounds {
-        Grounds::Open => usual_ms,
+        Grounds::Open => default_ms,
         Grounds::Provider(_) => own_ms,
         Grounds::Token(id) => match query::token(snapshot.reader(), &formation.org_id, id)? {
-            Some(token) if token.certificate_validity_ms.is_none() => usual_ms,
+            Some(token) if token.certificate_validity_ms.is_none() => default_ms,
             _ => shorter_ms,
         },
         // The record doesn't show whether the lifetime was set explicitly or was the formation's default.

@@ -23,7 +23,7 @@ use crate::providers::{DeviceProviders, Proof, Vouched};
 use crate::{Error, Kind, Reply, Snapshot};
 
 /// Returns whether an applicant presents a credential that only an identity provider could have issued.
-pub(super) fn shows_foreign_proof(applicant: &Applicant) -> bool {
+pub(super) fn has_provider_credential(applicant: &Applicant) -> bool {
     applicant.vouching.shown.is_some()
         || applicant.token.as_ref().is_some_and(|token| !token.trim().starts_with(tokens::PREFIX))
 }
@@ -31,7 +31,7 @@ pub(super) fn shows_foreign_proof(applicant: &Applicant) -> bool {
 /// Returns the credential for a provider to verify, or `None` if the enrollment doesn't rely on a provider.
 pub(super) fn evidence(
     snapshot: &Snapshot,
-    place: &FormationRef,
+    scope: &FormationRef,
     formation: &Formation,
     applicant: &Applicant,
 ) -> Result<Option<Evidence>, Error> {
@@ -47,7 +47,7 @@ pub(super) fn evidence(
             (EnrollmentPolicy::Controlled, None) => incidental.clone(),
             (EnrollmentPolicy::Open, None) => None,
         };
-    Ok(if possible.is_some() && query::has_provider(snapshot.reader(), &place.org)? {
+    Ok(if possible.is_some() && query::has_provider(snapshot.reader(), &scope.org)? {
         possible
     } else {
         None
@@ -67,17 +67,17 @@ impl Enrollment {
     ) -> Result<Reply<DeviceCode>, Error> {
         // This is unauthenticated and each code loads the provider, so codes are rate-limited like rejections.
         self.limiter.check(source, org)?;
-        self.limiter.refused(source, org);
-        let place = FormationRef::parse(org, app)?;
+        self.limiter.record_rejection(source, org);
+        let scope = FormationRef::parse(org, app)?;
         let (formation, index) = {
             let snapshot = self.store.read_linearizable(0).await?;
-            (place.formation(&snapshot)?, snapshot.index())
+            (scope.formation(&snapshot)?, snapshot.index())
         };
         if formation.enrollment_policy == EnrollmentPolicy::Strict {
             let detail = "this formation requires operator approval for each device: enroll without a device code";
             return Err(Error::new(Kind::Conflict, code::POLICY_FORBIDS, detail));
         }
-        let among = DeviceProviders { org: &place.org, idp_id, min_index: index };
+        let among = DeviceProviders { org: &scope.org, idp_id, min_index: index };
         Ok(Reply { value: self.providers.begin_device_code(among).await?, index })
     }
 
@@ -85,14 +85,14 @@ impl Enrollment {
     /// can be pending.
     pub(super) async fn verify_evidence(
         &self,
-        place: &FormationRef,
+        scope: &FormationRef,
         applicant: &Applicant,
         evidence: Evidence,
         min_index: u64,
     ) -> Result<Polled<Vouched>, Error> {
         let Applicant { org, app, key, node_id, vouching, .. } = applicant;
         let among =
-            DeviceProviders { org: &place.org, idp_id: vouching.idp_id.as_deref(), min_index };
+            DeviceProviders { org: &scope.org, idp_id: vouching.idp_id.as_deref(), min_index };
         let proof = match evidence {
             Evidence::DeviceCode(code) => {
                 return self.providers.poll_device_code(among, &code).await;
@@ -102,7 +102,7 @@ impl Enrollment {
             Evidence::Handshake(chain) => Proof::Certificate(chain),
             Evidence::Certificate(chain, signature) => {
                 let statement = vouching_statement(org, app, key, node_id);
-                self.cpu_pool.run(move |_| possessed(chain, &statement, &signature)).await?
+                self.cpu_pool.run(move |_| verify_possession(chain, &statement, &signature)).await?
             }
         };
         self.providers.verify(among, &proof).await.map(Polled::Done)
@@ -111,17 +111,17 @@ impl Enrollment {
     /// Returns whether an applicant presents a credential with a valid provider signature. Credentials that only
     /// the provider itself can validate don't count.
     pub(super) async fn has_signed_credential(&self, applicant: &Applicant) -> Result<bool, Error> {
-        let place = FormationRef::parse(&applicant.org, &applicant.app)?;
+        let scope = FormationRef::parse(&applicant.org, &applicant.app)?;
         let found = {
             let snapshot = self.store.read_local().await?;
-            evidence(&snapshot, &place, &place.formation(&snapshot)?, applicant)?
+            evidence(&snapshot, &scope, &scope.formation(&snapshot)?, applicant)?
         };
         match found {
             None | Some(Evidence::DeviceCode(_)) => Ok(false),
             Some(Evidence::Token(token)) if Token::read(&token).is_none() => Ok(false),
             Some(evidence) => {
                 let newest = self.store.read_linearizable(0).await?.index();
-                Ok(self.verify_evidence(&place, applicant, evidence, newest).await.is_ok())
+                Ok(self.verify_evidence(&scope, applicant, evidence, newest).await.is_ok())
             }
         }
     }
@@ -129,18 +129,18 @@ impl Enrollment {
     /// Applies the admission rules. A denial doesn't reveal the rules to the device.
     pub(super) async fn apply_rules(
         &self,
-        place: &FormationRef,
+        scope: &FormationRef,
         formation: &Formation,
-        vouched: Vouched,
+        verified: Vouched,
     ) -> Result<(Allowance, Entitlement), Error> {
-        let Vouched { provider, method, identity, .. } = vouched;
-        let rulebook = self.rule_sets.of(&self.store.read_local().await?, &place.org)?;
-        let case =
-            RuleInput { app: &place.app, idp_id: Some(&provider.id), claims: &identity.claims };
-        let rule = rulebook.deciding(case).map(|rule| &rule.stored);
+        let Vouched { provider, method, identity, .. } = verified;
+        let rule_set = self.rule_sets.of(&self.store.read_local().await?, &scope.org)?;
+        let input =
+            RuleInput { app: &scope.app, idp_id: Some(&provider.id), claims: &identity.claims };
+        let rule = rule_set.deciding(input).map(|rule| &rule.stored);
         let Some((rule, allowance)) = rule.and_then(|rule| Some((rule, rule.terms.allows?))) else {
             let denied_by = rule.map(|rule| rule.id.id.as_str());
-            tracing::info!(%provider, app = %place.app, name = identity.name, denied_by, "the admission rules denied a device");
+            tracing::info!(%provider, app = %scope.app, name = identity.name, denied_by, "the admission rules denied a device");
             let detail = format!(
                 "the admission rules don't allow '{}' to enroll a device here; an administrator can see why with `rule simulate`",
                 identity.name
@@ -163,17 +163,17 @@ impl Enrollment {
             proof_hash,
             rule_id: rule.id.id.clone(),
         });
-        let (proof_ends_at, rules_revision) = (identity.valid_until_ms, rulebook.revision);
+        let (proof_ends_at, rules_revision) = (identity.valid_until_ms, rule_set.revision);
         Ok((allowance, Entitlement::Provider { voucher, proof_ends_at, rules_revision }))
     }
 }
 
-fn possessed(
+fn verify_possession(
     chain: Vec<CertificateDer<'static>>,
     statement: &str,
     signature: &[u8],
 ) -> Result<Proof, Error> {
-    let refused = |why: String| Error::new(Kind::Unauthenticated, "proof_refused", why);
+    let rejected = |why: String| Error::new(Kind::Unauthenticated, "proof_refused", why);
     let holder =
         chain.first().ok_or_else(|| refused("the certificate chain is empty".to_owned()))?;
     certificate::check_possession(holder, statement, signature)

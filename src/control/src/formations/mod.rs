@@ -284,12 +284,12 @@ impl Formations {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<Formation>>, Error> {
-        let asked = (call, Operation::ReadFormation);
+        let access = (call, Operation::ReadFormation);
         let page = (after.map(AppId::from_trusted), limit);
         let own = call.caller.formations(Operation::ReadFormation, org);
         if own.is_empty() || call.caller.may(Operation::ReadFormation, Resource::Organization(org))
         {
-            return self.store.page_of_organization(asked, org, page, query::formations).await;
+            return self.store.page_of_organization(access, org, page, query::formations).await;
         }
         let (org, snapshot) = (org_id(org)?, self.store.read(call).await?);
         let own = own.into_iter().filter(|app| Some(*app) > page.0.as_ref());

@@ -17,7 +17,7 @@ use crate::vitals::Question;
 /// Minimum delay between rounds. After a longer round, the delay equals that round's duration.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of audit entries verified between two progress reports.
-const VERIFIED_AT_ONCE: u64 = 100_000;
+const VERIFY_STEP_ENTRIES: u64 = 100_000;
 
 impl Jobs {
     /// Advances jobs indefinitely. Cancel-safe.
@@ -62,7 +62,7 @@ impl Jobs {
         for member in self.nodes.query_all::<Option<BackupStatus>>(Question::Backups).await?.value {
             let Ok(Some(status)) = member.answer else { continue };
             if let Some(saved) = status.snapshots.iter().find(|saved| saved.index >= job.index) {
-                return Ok(ended(1, Ok(format!("{} saved {}", member.name, saved.name))));
+                return Ok(finished(1, Ok(format!("{} saved {}", member.name, saved.name))));
             }
             is_saving |= status.saving;
             match status.failure.filter(|failure| failure.at >= job.began_at) {
@@ -71,7 +71,7 @@ impl Jobs {
             }
         }
         if !can_save {
-            return Ok(ended(0, Err(failure)));
+            return Ok(finished(0, Err(failure)));
         }
         if !is_saving {
             self.nodes.query_all::<Option<BackupStatus>>(Question::BackUpNow).await?;
@@ -85,7 +85,7 @@ fn verify(view: &dyn Reader, job: &Job, head: AuditHead) -> Result<JobProgress, 
     let (chain, done) = (job.org_id.as_ref(), job.progress.done);
     let hash = query::audit_entry(view, chain, done)?.map(|entry| entry.hash).unwrap_or_default();
     let (mut end, mut fault) = (AuditHead { number: done, hash }, None);
-    let last = head.number.min(done + VERIFIED_AT_ONCE);
+    let last = head.number.min(done + VERIFY_STEP_ENTRIES);
     query::scan_audit(view, chain, done + 1..last + 1, false, &mut |entry| {
         fault = AuditFault::of(&entry, end);
         if fault.is_none() {
@@ -102,10 +102,10 @@ fn verify(view: &dyn Reader, job: &Job, head: AuditHead) -> Result<JobProgress, 
     } else {
         Ok(format!("intact up to hash {}", head.hash))
     };
-    Ok(ended(end.number, result))
+    Ok(finished(end.number, result))
 }
 
-fn ended(done: u64, result: Result<String, String>) -> JobProgress {
+fn finished(done: u64, result: Result<String, String>) -> JobProgress {
     match result {
         Ok(message) => {
             JobProgress { state: JobState::Done, done, failed: 0, message: Some(message) }

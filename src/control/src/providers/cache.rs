@@ -25,7 +25,7 @@ pub(crate) struct Cache(Mutex<HashMap<ScopedId, Arc<CachedProvider>>>);
 /// One revision of a provider.
 pub(super) struct CachedProvider {
     pub(super) described: Described,
-    checker: OnceCell<CredentialVerifier>,
+    verifier: OnceCell<CredentialVerifier>,
 }
 
 impl CachedProvider {
@@ -84,7 +84,7 @@ impl Cache {
         }
         let new = Arc::new(CachedProvider {
             described: Described::read(record)?,
-            checker: OnceCell::new(),
+            verifier: OnceCell::new(),
         });
         all.insert(new.name().clone(), new.clone());
         Ok(new)
@@ -108,7 +108,7 @@ impl Providers {
                 )
             })
         };
-        provider.checker.get_or_try_init(build).await
+        provider.verifier.get_or_try_init(build).await
     }
 
     /// Decrypts the secret for this revision of a provider.

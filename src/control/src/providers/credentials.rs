@@ -10,7 +10,7 @@ use peat_gateway_state::record::Person;
 use rustls::pki_types::CertificateDer;
 
 use super::cache::CachedProvider;
-use super::{ProviderKind, Providers, UsedFor, refused};
+use super::{ProviderKind, Providers, UsedFor, credential_rejected};
 use crate::access::Credential;
 use crate::{Caller, Error, Kind};
 
@@ -87,7 +87,7 @@ impl Providers {
         let mut failures = Vec::new();
         for provider in candidates {
             match self.verify_with(&provider, proof).await {
-                Ok(vouched) => return Ok(vouched),
+                Ok(verified) => return Ok(verified),
                 Err(error) => failures.push(error),
             }
         }
@@ -107,10 +107,12 @@ impl Providers {
         providers: Vec<Arc<CachedProvider>>,
     ) -> Result<Vouched, Error> {
         let provider = issuer_of(&token, providers).ok_or_else(|| {
-            refused("the token's issuer doesn't match any of the organization's identity providers")
+            credential_rejected(
+                "the token's issuer doesn't match any of the organization's identity providers",
+            )
         })?;
-        let checker = self.verifier(&provider).await?;
-        Ok(Vouched::by(&provider, Box::pin(checker.verify_signed(token)).await?))
+        let verifier = self.verifier(&provider).await?;
+        Ok(Vouched::by(&provider, Box::pin(verifier.verify_signed(token)).await?))
     }
 
     /// Requests a device code from an organization's OpenID provider, which a person uses to approve a device.
@@ -167,12 +169,14 @@ impl Providers {
         drop(snapshot);
         let Some(provider) = provider else { return Ok(None) };
         if token.is_some_and(|token| token.is_id_token()) {
-            return Err(refused("this is an ID token; send the access token that came with it"));
+            return Err(credential_rejected(
+                "this is an ID token; send the access token that came with it",
+            ));
         }
-        let vouched = self.verify_with(&provider, &Proof::Token(text.to_owned())).await?;
-        let until = vouched.identity.valid_until_ms;
+        let verified = self.verify_with(&provider, &Proof::Token(text.to_owned())).await?;
+        let until = verified.identity.valid_until_ms;
         self.authenticator
-            .identify(&Credential::Person { person: vouched.into_person(), until }, as_new)
+            .identify(&Credential::Person { person: verified.into_person(), until }, as_new)
             .await
             .map(Some)
     }
@@ -182,8 +186,8 @@ impl Providers {
         provider: &CachedProvider,
         proof: &Proof,
     ) -> Result<Vouched, Error> {
-        let checker = self.verifier(provider).await?;
-        Ok(Vouched::by(provider, Box::pin(checker.verify(proof)).await?))
+        let verifier = self.verifier(provider).await?;
+        Ok(Vouched::by(provider, Box::pin(verifier.verify(proof)).await?))
     }
 
     /// Returns the providers that may authenticate a device. The list is never empty.
@@ -201,7 +205,7 @@ impl Providers {
         all.retain(|one| one.kind() == kind && idp_id.is_none_or(|id| id == one.name().id));
         if all.is_empty() {
             let which = if idp_id.is_some() { " with this idp_id" } else { "" };
-            return Err(refused(format!(
+            return Err(credential_rejected(format!(
                 "the organization has no enabled {} provider for devices{which}",
                 kind.name()
             )));

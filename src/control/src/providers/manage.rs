@@ -152,7 +152,7 @@ impl Providers {
         let Reply { value: Described { record, .. }, index } = self.get(call, org, id).await?;
         let provider = self.cache.of(record)?;
         let mut findings = match self.verifier(&provider).await {
-            Ok(checker) => checker.check(&self.url("callback", provider.name())).await,
+            Ok(verifier) => verifier.check(&self.url("callback", provider.name())).await,
             Err(error) if error.kind == Kind::Invalid => vec![Finding::bad(error.detail)],
             Err(error) => return Err(error),
         };

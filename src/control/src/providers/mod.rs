@@ -84,7 +84,7 @@ impl Providers {
 impl From<identity::Error> for Error {
     fn from(error: identity::Error) -> Self {
         match error {
-            identity::Error::Refused(why) => refused(why),
+            identity::Error::Refused(why) => credential_rejected(why),
             identity::Error::Unavailable(why) => {
                 Self::new(Kind::Unavailable, "provider_unavailable", why)
             }
@@ -95,7 +95,7 @@ impl From<identity::Error> for Error {
     }
 }
 
-fn refused(why: impl Into<String>) -> Error {
+fn credential_rejected(why: impl Into<String>) -> Error {
     Error::new(Kind::Unauthenticated, "proof_refused", why)
 }
 

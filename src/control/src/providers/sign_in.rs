@@ -18,7 +18,8 @@ use rustls::pki_types::CertificateDer;
 use super::cache::CachedProvider;
 use super::ticket::Ticket;
 use super::{
-    Described, Destination, Proof, ProviderKind, Providers, UsedFor, Vouched, no_provider, refused,
+    Described, Destination, Proof, ProviderKind, Providers, UsedFor, Vouched, credential_rejected,
+    no_provider,
 };
 use crate::access::Secret;
 use crate::access::sessions::Sessions;
@@ -66,8 +67,12 @@ impl Answer {
     pub(super) fn required(&self, name: &str) -> Result<&str, Error> {
         self.get(name).ok_or_else(|| {
             match self.get("error_description").or_else(|| self.get("error")) {
-                Some(said) => refused(format!("the provider rejected the sign-in: {said:?}")),
-                None => refused(format!("the provider's response is missing the field {name}")),
+                Some(description) => credential_rejected(format!(
+                    "the provider rejected the sign-in: {description:?}"
+                )),
+                None => credential_rejected(format!(
+                    "the provider's response is missing the field {name}"
+                )),
             }
         })
     }
@@ -123,20 +128,20 @@ impl SignIn {
         call: &Call,
         provider: &str,
         ticket: &str,
-        answer: &Answer,
+        response: &Answer,
     ) -> Result<(Reply<Opened>, Destination), Error> {
         let provider = self.people_provider(provider).await?;
         let foreign = || {
-            refused(
+            credential_rejected(
                 "this sign-in was started in another browser, at another address, or more than ten minutes ago; sign in again",
             )
         };
         let ticket = Ticket::read(ticket, unix_ms()).ok_or_else(foreign)?;
         let attempt = ticket.attempt(self.providers.url("callback", provider.name()));
-        if attempt.state != answer.state() {
+        if attempt.state != response.state() {
             return Err(foreign());
         }
-        let identity = self.providers.verifier(&provider).await?.finish(attempt, answer).await?;
+        let identity = self.providers.verifier(&provider).await?.finish(attempt, response).await?;
         let proof = TimedHash { hash: Hash32(identity.proof_hash), until: identity.valid_until_ms };
         let opened =
             self.create_session(call, Vouched::by(&provider, identity), Some(proof)).await?;
@@ -152,7 +157,7 @@ impl SignIn {
     ) -> Result<Reply<Opened>, Error> {
         let provider = self.people_provider(provider).await?;
         if chain.is_empty() {
-            return Err(refused(match self.providers.settings.client_certificates {
+            return Err(credential_rejected(match self.providers.settings.client_certificates {
                 true => {
                     "the connection has no client certificate: insert your smart card and restart the browser"
                 }
@@ -161,9 +166,9 @@ impl SignIn {
                 }
             }));
         }
-        let vouched =
+        let verified =
             self.providers.verify_with(&provider, &Proof::Certificate(chain.to_vec())).await?;
-        self.create_session(call, vouched, None).await
+        self.create_session(call, verified, None).await
     }
 
     /// Requests a device code from the provider, for the person to approve in a browser elsewhere.
@@ -234,13 +239,13 @@ impl SignIn {
     async fn create_session(
         &self,
         call: &Call,
-        vouched: Vouched,
+        verified: Vouched,
         proof: Option<TimedHash>,
     ) -> Result<Reply<Opened>, Error> {
         let provider_session =
-            vouched.identity.claims.get("sid").and_then(|id| id.as_str()).map(str::to_owned);
-        let (name, expires_at) = (vouched.identity.name.clone(), unix_ms() + SESSION_LIFE_MS);
-        match self.sessions.create(call, vouched.into_person(), proof, provider_session).await {
+            verified.identity.claims.get("sid").and_then(|id| id.as_str()).map(str::to_owned);
+        let (name, expires_at) = (verified.identity.name.clone(), unix_ms() + SESSION_LIFE_MS);
+        match self.sessions.create(call, verified.into_person(), proof, provider_session).await {
             Err(error) if error.code == code::PROOF_USED => {
                 Err(Error { kind: Kind::Unauthenticated, ..error })
             }

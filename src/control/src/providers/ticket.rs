@@ -71,21 +71,23 @@ impl Ticket {
     pub(super) fn new(destination: Destination, now_ms: u64) -> Result<Self, Error> {
         let mut bits = [0; 32];
         getrandom::fill(&mut bits).map_err(|error| Error::internal(error.to_string()))?;
-        let place = match &destination {
+        let target = match &destination {
             Destination::Page(page) => URL_SAFE_NO_PAD.encode(page),
             Destination::Terminal(port) => port.to_string(),
         };
-        let text = format!("{}.{}.{place}", hex::encode(bits), now_ms + TICKET_LIFE_S * 1000);
+        let text = format!("{}.{}.{target}", hex::encode(bits), now_ms + TICKET_LIFE_S * 1000);
         Ok(Self { text, destination })
     }
 
     /// Parses a ticket. Returns `None` if it is malformed or expired.
     pub(super) fn read(text: &str, now_ms: u64) -> Option<Self> {
-        let (end_ms, place) = text.split_once('.')?.1.split_once('.')?;
-        let destination = match place.parse() {
+        let (end_ms, target) = text.split_once('.')?.1.split_once('.')?;
+        let destination = match target.parse() {
             Ok(port) => Destination::Terminal(port),
-            Err(_) => Destination::page(str::from_utf8(&URL_SAFE_NO_PAD.decode(place).ok()?).ok()?)
-                .ok()?,
+            Err(_) => {
+                Destination::page(str::from_utf8(&URL_SAFE_NO_PAD.decode(target).ok()?).ok()?)
+                    .ok()?
+            }
         };
         (now_ms < end_ms.parse::<u64>().ok()?).then(|| Self { text: text.to_owned(), destination })
     }

@@ -55,7 +55,7 @@ impl CredentialVerifier {
                     .map(|saml| Self::Saml(saml.into(), providers.cpu_pool.clone()))
             }
             Protocol::Certificate(settings) => certificate::Checker::new(settings, fetcher)
-                .map(|checker| Self::Certificate(checker.into())),
+                .map(|verifier| Self::Certificate(verifier.into())),
             #[cfg(not(all(feature = "oidc", feature = "saml")))]
             other => {
                 let why = format!("requires a build with the feature `{}`", other.kind().name());
@@ -78,8 +78,8 @@ impl CredentialVerifier {
                 let (saml, text) = (saml.clone(), text.clone());
                 threads.run(move |_| Ok(saml.verify(&text, unix_ms())?)).await
             }
-            (Self::Certificate(checker), Proof::Certificate(chain)) => {
-                Ok(checker.verify(chain, unix_ms()).await?)
+            (Self::Certificate(verifier), Proof::Certificate(chain)) => {
+                Ok(verifier.verify(chain, unix_ms()).await?)
             }
             _ => Err(unsupported("this type of credential")),
         }
@@ -109,16 +109,16 @@ impl CredentialVerifier {
     pub(super) async fn finish(
         &self,
         attempt: Attempt,
-        answer: &Answer,
+        fields: &Answer,
     ) -> Result<Identity, Error> {
         match self {
             #[cfg(feature = "oidc")]
             Self::Oidc(oidc) => Ok(oidc
-                .finish(&attempt, answer.required("code")?, answer.get("iss"), unix_ms())
+                .finish(&attempt, fields.required("code")?, fields.get("iss"), unix_ms())
                 .await?),
             #[cfg(feature = "saml")]
             Self::Saml(saml, threads) => {
-                let (saml, response) = (saml.clone(), answer.required("SAMLResponse")?.to_owned());
+                let (saml, response) = (saml.clone(), fields.required("SAMLResponse")?.to_owned());
                 threads.run(move |_| Ok(saml.finish(&response, &attempt.nonce, unix_ms())?)).await
             }
             Self::Certificate(_) => Err(unsupported("a sign-in page")),
@@ -164,7 +164,7 @@ impl CredentialVerifier {
             Self::Oidc(oidc) => oidc.check(callback_url).await,
             #[cfg(feature = "saml")]
             Self::Saml(saml, _) => saml.check(unix_ms()),
-            Self::Certificate(checker) => checker.check(unix_ms()).await,
+            Self::Certificate(verifier) => verifier.check(unix_ms()).await,
         }
     }
 }

@@ -82,7 +82,7 @@ impl Sinks {
         };
         let had_some = old.is_some();
         let old_secrets = old.map(|old| old.signing_secrets).unwrap_or_default();
-        let (credentials, made) = complete(Some(given), old_secrets, kind)?;
+        let (credentials, generated) = complete(Some(given), old_secrets, kind)?;
         let Some(credentials) = credentials else {
             if had_some {
                 // A command can replace an encrypted row, but can't delete it.
@@ -97,7 +97,7 @@ impl Sinks {
         let version = stored.sealed.as_ref().map_or(0, |sealed| sealed.record_version) + 1;
         let Sink { org_id, sink_id, .. } = &stored.sink;
         let sealed = self.encrypt(call, org_id, sink_id, version, &credentials).await?;
-        Ok((Some(sealed), made))
+        Ok((Some(sealed), generated))
     }
 
     /// Encrypts credentials for one version of a sink's record.
@@ -174,12 +174,12 @@ pub(crate) fn checked_type(
     if given.name() != "Webhook" {
         authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))?;
     }
-    let refuse = |invalid| {
-        refusal(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
+    let reject = |invalid| {
+        invalid_field(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
     };
-    let mut settings = SinkType::read(given).map_err(refuse)?;
+    let mut settings = SinkType::read(given).map_err(reject)?;
     settings.kind_mut().tidy(credentials);
-    settings.check(node).map_err(refuse)?;
+    settings.check(node).map_err(reject)?;
     Ok(settings)
 }
 
@@ -199,20 +199,23 @@ pub(crate) fn complete(
 ) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
     let checked = checked_credentials(given.unwrap_or_default(), settings.kind());
     let mut credentials =
-        checked.map_err(|invalid| refusal("invalid_credentials", "/credentials", invalid))?;
-    let mut made = None;
+        checked.map_err(|invalid| invalid_field("invalid_credentials", "/credentials", invalid))?;
+    let mut generated = None;
     if settings.kind().credential_fields().contains(&"signing_secret")
         && credentials.signing_secrets.is_empty()
     {
         if old_secrets.is_empty() {
-            made =
+            generated =
                 Some(fresh_signing_secret().map_err(|error| Error::internal(error.to_string()))?);
         }
-        credentials.signing_secrets = old_secrets.into_iter().chain(made.clone()).collect();
+        credentials.signing_secrets = old_secrets.into_iter().chain(generated.clone()).collect();
     }
-    Ok((Some(credentials).filter(|credentials| *credentials != SinkCredentials::default()), made))
+    Ok((
+        Some(credentials).filter(|credentials| *credentials != SinkCredentials::default()),
+        generated,
+    ))
 }
 
-fn refusal(code: &'static str, object: &str, Invalid { field, why }: Invalid) -> Error {
+fn invalid_field(code: &'static str, object: &str, Invalid { field, why }: Invalid) -> Error {
     Error::field(code, format!("{object}/{field}").trim_end_matches('/'), why)
 }

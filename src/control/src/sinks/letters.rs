@@ -7,7 +7,7 @@ use peat_gateway_state::{Command, Outcome, query};
 use super::{existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
-use crate::journal::{Event, shown};
+use crate::journal::{Event, to_event};
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, org_id, unexpected};
 
@@ -83,7 +83,7 @@ impl DeadLetters {
             AuditAction::ReadLetter,
             target,
         )?;
-        let value = OpenedLetter { letter, event: shown(&org, event)? };
+        let value = OpenedLetter { letter, event: to_event(&org, event)? };
         Ok(Reply { value, index: snapshot.index() })
     }
 
@@ -135,10 +135,10 @@ impl DeadLetters {
         call: &Call,
         of: (&str, &str),
         choice: &LetterChoice,
-        is_meant: impl Fn(&DeadLetter) -> bool,
+        is_selected: impl Fn(&DeadLetter) -> bool,
     ) -> Result<Reply<u64>, Error> {
         let found = self.list(call, of, choice, None, usize::MAX).await?;
-        Ok(found.map(|page| page.items.iter().filter(|letter| is_meant(letter)).count() as u64))
+        Ok(found.map(|page| page.items.iter().filter(|letter| is_selected(letter)).count() as u64))
     }
 }
 

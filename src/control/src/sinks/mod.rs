@@ -122,7 +122,7 @@ impl Sinks {
         let settings =
             checked_type(&self.sink_settings, call, org, &new.sink_type, &mut new.credentials)?;
         self.check_filter(call, &org_id, None, &new.filter).await?;
-        let (credentials, made) = complete(new.credentials, Vec::new(), &settings)?;
+        let (credentials, generated) = complete(new.credentials, Vec::new(), &settings)?;
         let sink_id = SinkId::from_trusted(ulid::Ulid::generate().to_string());
         let sealed = match &credentials {
             Some(credentials) => Some(self.encrypt(call, &org_id, &sink_id, 1, credentials).await?),
@@ -144,10 +144,10 @@ impl Sinks {
             },
         });
         let Reply { value: sink, index } = sink(self.store.propose(call, command).await?)?;
-        let signing_secret = match made {
+        let signing_secret = match generated {
             // This is a retry, so the sink and its secret come from the first attempt.
             Some(_) if sink.sink_id != sink_id => self.initial_secret(&sink, index).await?,
-            made => made,
+            generated => generated,
         };
         Ok(Reply { value: WrittenSink { sink, signing_secret }, index })
     }
@@ -163,9 +163,9 @@ impl Sinks {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<Sink>>, Error> {
-        let asked = (call, Operation::ReadSink);
+        let access = (call, Operation::ReadSink);
         let page = (after.map(SinkId::from_trusted), limit);
-        self.store.page_of_organization(asked, org, page, query::sinks).await
+        self.store.page_of_organization(access, org, page, query::sinks).await
     }
 
     /// Returns a sink.
@@ -215,7 +215,7 @@ impl Sinks {
             name: checked_name(changes.name)?,
             unwrap_value: changes.unwrap_value,
         };
-        let mut made = None;
+        let mut generated = None;
         if let Some(filter) = &command.filter {
             self.check_filter(call, &org_id, Some(&sink_id), filter).await?;
         }
@@ -227,12 +227,12 @@ impl Sinks {
                 let (sealed, secret) = self
                     .new_credentials(call, &stored, settings.as_ref(), changes.credentials)
                     .await?;
-                (command.credentials, made) = (sealed, secret);
+                (command.credentials, generated) = (sealed, secret);
             }
         }
         let Reply { value: sink, index } =
             sink(self.store.propose(call, Command::UpdateSink(command)).await?)?;
-        Ok(Reply { value: WrittenSink { sink, signing_secret: made }, index })
+        Ok(Reply { value: WrittenSink { sink, signing_secret: generated }, index })
     }
 
     /// Sets a sink's cursor.

@@ -143,41 +143,41 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
     let state = SinkState::of(sink, &cursor);
     // The number of dead letters per sink is bounded.
     let letters = query::letters(reader, org_id, sink_id, None, usize::MAX)?;
-    let refused = letters.iter().filter(|letter| letter.state == LetterState::Refused);
-    let last_refusal =
-        refused.clone().max_by_key(|letter| letter.refused_at).map(|letter| &letter.answer);
+    let rejected = letters.iter().filter(|letter| letter.state == LetterState::Refused);
+    let last_rejection =
+        rejected.clone().max_by_key(|letter| letter.refused_at).map(|letter| &letter.answer);
     let documents: BTreeSet<_> =
         letters.iter().map(|letter| (&letter.app_id, &letter.document)).collect();
-    let trouble = cursor.trouble.as_ref();
-    let waiting = trouble.filter(|_| state == SinkState::Waiting);
+    let failure = cursor.trouble.as_ref();
+    let waiting = failure.filter(|_| state == SinkState::Waiting);
     let since = match state {
         SinkState::Running => {
             query::sink_history(reader, org_id, sink_id)?.recovered_at.or(Some(sink.created_at))
         }
         SinkState::Refusing => letters.iter().map(|letter| letter.set_aside_at).min(),
-        SinkState::Waiting => trouble.map(|trouble| trouble.since),
+        SinkState::Waiting => failure.map(|failure| failure.since),
         SinkState::Paused | SinkState::Suspended | SinkState::Off => {
             sink.halt.map(|halt| halt.since)
         }
     };
     let oldest = query::observed_after(reader, org_id, cursor.acknowledged)?;
-    let mend =
-        last_refusal.map(|_| "fix the destination and redrive the dead letters, or discard them");
+    let redrive_advice =
+        last_rejection.map(|_| "fix the destination and redrive the dead letters, or discard them");
     Ok(SinkStatus {
         sink_id: sink_id.to_string(),
         state,
         since,
-        reason: trouble.map(|trouble| &trouble.reason).or(last_refusal).cloned(),
-        status: trouble.and_then(|trouble| trouble.status),
-        advice: sink.halt.map(|halt| advice(halt.cause)).or(mend),
-        next_try_at: waiting.map(|trouble| trouble.next_try_at),
-        off_at: waiting.map(|trouble| trouble.since + FAILING_MS_MAX),
+        reason: failure.map(|failure| &failure.reason).or(last_rejection).cloned(),
+        status: failure.and_then(|failure| failure.status),
+        advice: sink.halt.map(|halt| advice(halt.cause)).or(redrive_advice),
+        next_try_at: waiting.map(|failure| failure.next_try_at),
+        off_at: waiting.map(|failure| failure.since + FAILING_MS_MAX),
         catching_up: cursor.is_catching_up(),
         behind_events: lag,
         behind_seconds: oldest
             .map_or(0, |observed_at| unix_ms().saturating_sub(observed_at) / 1000),
         dead_letters: letters.len() as u64,
-        refused_letters: refused.count() as u64,
+        refused_letters: rejected.count() as u64,
         documents_waiting: documents.len() as u64,
     })
 }

@@ -9,7 +9,7 @@ use super::super::enrollment::tokens::NewToken;
 use super::super::formations::NewFormation;
 use super::*;
 
-/// The actions that [`live_through`] writes to the log, newest first.
+/// The actions that [`create_history`] writes to the log, newest first.
 const ACTIONS: [AuditAction; 5] = [
     AuditAction::DeleteToken,
     AuditAction::RevokeToken,
@@ -19,7 +19,7 @@ const ACTIONS: [AuditAction; 5] = [
 ];
 
 /// Creates a formation, issues a certificate in it, and creates, revokes and deletes a token.
-async fn live_through(service: &Service, app: &str) {
+async fn create_history(service: &Service, app: &str) {
     let formation = NewFormation {
         app_id: app.to_owned(),
         enrollment_policy: EnrollmentPolicy::Controlled,
@@ -78,13 +78,13 @@ async fn follow(service: &Service, app: &str, limit: usize) -> Vec<AuditEntry> {
 async fn formation_log_includes_only_its_own_certificates_and_tokens() {
     let (service, _) = service().await;
     for app in ["alpha", "alphabet", "beta"] {
-        live_through(&service, app).await;
+        create_history(&service, app).await;
     }
     for app in ["alpha", "alphabet", "beta"] {
         let whole = follow(&service, app, 100).await;
         assert_eq!(whole.iter().map(|entry| entry.action).collect::<Vec<_>>(), ACTIONS);
-        let place = format!("/acme/{app}");
-        assert!(whole.iter().all(|entry| entry.target.contains(&place)), "{whole:?}");
+        let target = format!("/acme/{app}");
+        assert!(whole.iter().all(|entry| entry.target.contains(&target)), "{whole:?}");
         for limit in [1, 3] {
             assert_eq!(follow(&service, app, limit).await, whole, "in pages of {limit}");
         }
@@ -96,7 +96,7 @@ async fn formation_log_includes_only_its_own_certificates_and_tokens() {
 async fn count_scans_a_bounded_part_of_the_chain_and_reports_where_to_continue() {
     let (service, _) = service().await;
     for app in ["alpha", "beta"] {
-        live_through(&service, app).await;
+        create_history(&service, app).await;
     }
     let count = async |search, scanned_max| {
         let reply = service.audit.count(&call(), Some("acme"), search, scanned_max).await;

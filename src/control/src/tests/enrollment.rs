@@ -140,8 +140,8 @@ async fn single_use_token_enrolls_one_of_forty_concurrent_devices() {
     });
     let results = futures_util::future::join_all(attempts).await;
     assert_eq!(results.iter().filter(|result| result.is_ok()).count(), 1);
-    let refused = results.into_iter().filter_map(Result::err);
-    assert!(refused.into_iter().all(|error| error.code == "token_refused"));
+    let rejected = results.into_iter().filter_map(Result::err);
+    assert!(rejected.into_iter().all(|error| error.code == "token_refused"));
 }
 
 #[tokio::test]
@@ -154,8 +154,11 @@ async fn enrollment_fails_unless_the_policy_is_satisfied() {
     let (id, _) = secret.rsplit_once('_').unwrap();
     let (_, foreign) = other.rsplit_once('_').unwrap();
     for wrong in ["", "eyJhbGciOi.x.y", id, &format!("{id}_{foreign}")] {
-        let refused = enroll(1, Some(wrong)).await.map(drop).unwrap_err();
-        assert_eq!((refused.kind, refused.code.as_ref()), (Kind::Unauthenticated, "token_refused"));
+        let rejected = enroll(1, Some(wrong)).await.map(drop).unwrap_err();
+        assert_eq!(
+            (rejected.kind, rejected.code.as_ref()),
+            (Kind::Unauthenticated, "token_refused")
+        );
     }
     let late = now_ms() - 11 * 60 * 1000;
     for (signed, code) in [
@@ -187,10 +190,10 @@ async fn token_guessing_is_rate_limited_without_locking_out_neighbors() {
     }
     assert_eq!(codes.last().map(String::as_str), Some("too_many_attempts"));
     // A neighbor shares the guessing device's address.
-    let neighbour =
+    let neighbor =
         || Applicant { source: "192.0.2.1".to_owned(), ..applicant(2, "neighbour", Some(&secret)) };
-    let first = enrolled(service.enrollment.enroll(neighbour()).await.unwrap().value);
-    let without_token = Applicant { token: None, ..neighbour() };
+    let first = enrolled(service.enrollment.enroll(neighbor()).await.unwrap().value);
+    let without_token = Applicant { token: None, ..neighbor() };
     enrolled(service.enrollment.enroll(without_token).await.unwrap().value);
     let renewal = Renewal {
         org: "acme".to_owned(),
@@ -201,8 +204,8 @@ async fn token_guessing_is_rate_limited_without_locking_out_neighbors() {
         request_id: "test".to_owned(),
     };
     assert!(service.enrollment.renew(renewal).await.is_ok());
-    let stranger = Applicant { token: None, key: public(3), ..neighbour() };
-    assert_eq!(code_of(service.enrollment.enroll(stranger).await), "too_many_attempts");
+    let unknown = Applicant { token: None, key: public(3), ..neighbor() };
+    assert_eq!(code_of(service.enrollment.enroll(unknown).await), "too_many_attempts");
     enrolled(
         service.enrollment.enroll(applicant(4, "elsewhere", Some(&secret))).await.unwrap().value,
     );
@@ -214,8 +217,8 @@ async fn malformed_requests_are_rate_limited() {
     for _ in 0..30 {
         service.enrollment.count_rejection("192.0.2.1", "acme");
     }
-    let refused = service.enrollment.enroll(applicant(1, "drone", None)).await;
-    assert_eq!(code_of(refused), "too_many_attempts");
+    let rejected = service.enrollment.enroll(applicant(1, "drone", None)).await;
+    assert_eq!(code_of(rejected), "too_many_attempts");
     enrolled(service.enrollment.enroll(applicant(2, "drone", None)).await.unwrap().value);
 }
 
@@ -263,9 +266,9 @@ async fn genesis_of_a_deleted_formation_is_rejected_in_its_successor() {
         .await
         .map(drop)
         .unwrap_err();
-    for refused in [enrolled, exported] {
-        assert_eq!(refused.kind, Kind::Internal);
-        let cause = refused.source.expect("the error has a cause for the log").to_string();
+    for rejected in [enrolled, exported] {
+        assert_eq!(rejected.kind, Kind::Internal);
+        let cause = rejected.source.expect("the error has a cause for the log").to_string();
         assert!(cause.contains("the stored data was modified externally"), "{cause}");
     }
 }
@@ -289,8 +292,8 @@ async fn enrollment_that_cannot_be_signed_fails_without_consuming_the_token() {
     let (service, cluster) = formation(EnrollmentPolicy::Controlled).await;
     let (token_id, secret) = token(&service, Some(1)).await;
     let wrong_key = Keyring::local(Kek::from_bytes(&[8; 32]));
-    let blind = Service::over(cluster, wrong_key, Settings::default());
-    assert!(blind.enrollment.enroll(applicant(1, "drone", Some(&secret))).await.is_err());
+    let with_wrong_key = Service::over(cluster, wrong_key, Settings::default());
+    assert!(with_wrong_key.enrollment.enroll(applicant(1, "drone", Some(&secret))).await.is_err());
     assert_eq!(
         service.enrollment_tokens.get(&call(), "acme", &token_id).await.unwrap().value.uses,
         0
@@ -344,9 +347,9 @@ async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
     let register = |encoded| service.certificates.register(&call, "acme", "alpha", encoded);
     assert_eq!(code_of(register(field(3, &mesh_id)).await), "issuer_refused");
     assert_eq!(code_of(register(field(1, "00000000")).await), "invalid_certificate");
-    let mut damaged = field(1, &mesh_id);
-    *damaged.last_mut().unwrap() ^= 1;
-    assert_eq!(code_of(register(damaged).await), "invalid_certificate");
+    let mut corrupt = field(1, &mesh_id);
+    *corrupt.last_mut().unwrap() ^= 1;
+    assert_eq!(code_of(register(corrupt).await), "invalid_certificate");
     let registered = register(field(1, &mesh_id)).await.unwrap().value;
     assert_eq!(registered.grounds, Grounds::Delegate(public(1)));
     let eject = Revoking { eject: true, ..Revoking::default() };
@@ -372,7 +375,7 @@ async fn formation_and_providers_are_looked_up_with_one_linearizable_read() {
     let mut device = applicant(1, "a", None);
     device.vouching.shown = Some(Evidence::Token("opaque".to_owned()));
     memory.linearizable_reads.store(0, Ordering::Relaxed);
-    let refusal = service.enrollment.enroll(device).await.err().unwrap();
-    assert!(refusal.detail.contains("no enabled oidc provider"), "{refusal}");
+    let rejection = service.enrollment.enroll(device).await.err().unwrap();
+    assert!(rejection.detail.contains("no enabled oidc provider"), "{rejection}");
     assert_eq!(memory.linearizable_reads.load(Ordering::Relaxed), 1);
 }

@@ -178,7 +178,7 @@ async fn audit_is_filtered_by_formation_and_rejections_are_written_once() {
         .unwrap()
         .value;
     assert_eq!((rest.entries.len(), rest.left.is_empty()), (1, true));
-    let refusal = RefusalRecord {
+    let rejection = RefusalRecord {
         org_id: None,
         actor: Actor {
             principal: "anonymous".to_owned(),
@@ -191,7 +191,7 @@ async fn audit_is_filtered_by_formation_and_rejections_are_written_once() {
         count: 3,
     };
     for _ in 0..2 {
-        service.rejections.write("batch", vec![refusal.clone()]).await.unwrap();
+        service.rejections.write("batch", vec![rejection.clone()]).await.unwrap();
     }
     let entries =
         service.audit.search(&call(), None, Default::default(), 100).await.unwrap().value.entries;

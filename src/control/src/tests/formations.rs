@@ -166,12 +166,12 @@ async fn invalid_or_mismatched_genesis_is_rejected_and_not_echoed() {
         ("old", "UEVOVgEAAA==", "truncated"),
     ] {
         let given = SecretText::new(given);
-        let refused = service.formations.import(&call(), "acme", new(app), &given).await;
-        let refused = refused.unwrap_err();
-        assert_eq!(refused.code, "invalid_genesis");
-        assert_eq!(refused.pointer.as_deref(), Some("/genesis"));
-        assert!(refused.detail.contains(expected), "{expected} in {}", refused.detail);
-        assert!(!refused.detail.contains("canary"));
+        let rejected = service.formations.import(&call(), "acme", new(app), &given).await;
+        let rejected = rejected.unwrap_err();
+        assert_eq!(rejected.code, "invalid_genesis");
+        assert_eq!(rejected.pointer.as_deref(), Some("/genesis"));
+        assert!(rejected.detail.contains(expected), "{expected} in {}", rejected.detail);
+        assert!(!rejected.detail.contains("canary"));
     }
 }
 
@@ -188,6 +188,6 @@ async fn credentials_are_shown_only_with_their_audit_entry() {
     cluster.has_no_leader.store(true, Ordering::Relaxed);
     let stale =
         Call { consistency: Consistency { stale: true, ..Consistency::default() }, ..call() };
-    let refused = service.formations.export_credentials(&stale, "acme", "alpha").await;
-    assert_eq!(refused.err().unwrap().kind, Kind::Unavailable);
+    let rejected = service.formations.export_credentials(&stale, "acme", "alpha").await;
+    assert_eq!(rejected.err().unwrap().kind, Kind::Unavailable);
 }

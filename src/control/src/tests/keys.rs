@@ -39,9 +39,9 @@ async fn rotation_activates_the_configured_key_and_reports_it() {
 #[tokio::test]
 async fn active_key_without_versions_is_not_rotated() {
     let (service, _) = cluster(vec![kek(1)]).await;
-    let refused = service.keys.rotate(&call(), 50).await.unwrap_err();
-    assert_eq!((refused.kind, refused.code.as_ref()), (Kind::Conflict, "key_has_no_versions"));
-    assert!(refused.detail.contains("PEAT_KEK_PREVIOUS"), "{}", refused.detail);
+    let rejected = service.keys.rotate(&call(), 50).await.unwrap_err();
+    assert_eq!((rejected.kind, rejected.code.as_ref()), (Kind::Conflict, "key_has_no_versions"));
+    assert!(rejected.detail.contains("PEAT_KEK_PREVIOUS"), "{}", rejected.detail);
     assert!(service.keys.rewrap(&call(), 50).await.is_ok());
 }
 
@@ -51,8 +51,8 @@ async fn key_that_a_member_lacks_is_not_activated() {
     let old = service.keys.status(&call()).await.unwrap().value.sealing;
     let report = ReportKeys { node: cluster.node_id(), keys: vec![old.clone()] };
     service.propose(&call(), Command::ReportKeys(report)).await.unwrap();
-    let refused = service.keys.rotate(&call(), 50).await.unwrap_err();
-    assert_eq!(refused.code, "key_missing");
+    let rejected = service.keys.rotate(&call(), 50).await.unwrap_err();
+    assert_eq!(rejected.code, "key_missing");
     assert_eq!(service.keys.status(&call()).await.unwrap().value.sealing, old);
 }
 

@@ -92,34 +92,36 @@ async fn listings_are_paginated() {
 #[tokio::test]
 async fn every_operation_denies_anonymous_callers() {
     let (service, _) = service().await;
-    let nobody = Call { caller: Caller::Anonymous, ..call() };
+    let anonymous = Call { caller: Caller::Anonymous, ..call() };
     let codes = [
-        code_of(service.organizations.list(&nobody, None, 1).await),
-        code_of(service.organizations.get(&nobody, "acme").await),
-        code_of(service.organizations.delete(&nobody, "acme", None).await),
-        code_of(service.formations.list(&nobody, "acme", None, 1).await),
-        code_of(service.formations.export_credentials(&nobody, "acme", "alpha").await),
-        code_of(service.formations.delete(&nobody, "acme", "alpha", None).await),
-        code_of(service.presence.list_peers(&nobody, ("acme", "alpha"), None, 9).await),
+        code_of(service.organizations.list(&anonymous, None, 1).await),
+        code_of(service.organizations.get(&anonymous, "acme").await),
+        code_of(service.organizations.delete(&anonymous, "acme", None).await),
+        code_of(service.formations.list(&anonymous, "acme", None, 1).await),
+        code_of(service.formations.export_credentials(&anonymous, "acme", "alpha").await),
+        code_of(service.formations.delete(&anonymous, "acme", "alpha", None).await),
+        code_of(service.presence.list_peers(&anonymous, ("acme", "alpha"), None, 9).await),
         code_of(
             service
                 .documents
-                .list(&nobody, ("acme", "alpha"), Selection::default(), Position::ByKey(None), 1)
+                .list(&anonymous, ("acme", "alpha"), Selection::default(), Position::ByKey(None), 1)
                 .await,
         ),
         code_of(
-            service.documents.get(&nobody, "acme", "alpha", "a:b", ReadOptions::default()).await,
+            service.documents.get(&anonymous, "acme", "alpha", "a:b", ReadOptions::default()).await,
         ),
-        code_of(service.sinks.list(&nobody, "acme", None, 1).await),
-        code_of(service.sinks.progress(&nobody, "acme", "x").await),
-        code_of(service.journal.read(&nobody, "acme", 0, 1).await),
-        code_of(service.journal.follow(&nobody, "acme", None).await),
-        code_of(service.audit.search(&nobody, Some("acme"), Search::default(), 1).await),
-        code_of(service.audit.search_rejected_devices(&nobody, "acme", Search::default(), 1).await),
-        code_of(service.audit.search(&nobody, None, Default::default(), 1).await),
-        code_of(service.audit.verify(&nobody, Some("acme")).await),
-        code_of(service.settings.get(&nobody).await),
-        code_of(service.status.cluster(&nobody).await),
+        code_of(service.sinks.list(&anonymous, "acme", None, 1).await),
+        code_of(service.sinks.progress(&anonymous, "acme", "x").await),
+        code_of(service.journal.read(&anonymous, "acme", 0, 1).await),
+        code_of(service.journal.follow(&anonymous, "acme", None).await),
+        code_of(service.audit.search(&anonymous, Some("acme"), Search::default(), 1).await),
+        code_of(
+            service.audit.search_rejected_devices(&anonymous, "acme", Search::default(), 1).await,
+        ),
+        code_of(service.audit.search(&anonymous, None, Default::default(), 1).await),
+        code_of(service.audit.verify(&anonymous, Some("acme")).await),
+        code_of(service.settings.get(&anonymous).await),
+        code_of(service.status.cluster(&anonymous).await),
     ];
     assert!(codes.iter().all(|code| code == "unauthenticated"), "{codes:?}");
     assert!(service.organizations.get(&call(), "acme").await.is_ok());

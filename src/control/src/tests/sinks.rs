@@ -213,8 +213,8 @@ async fn credentials_cannot_be_removed() {
     let none =
         SinkChanges { credentials: Some(SinkCredentials::default()), ..SinkChanges::default() };
     let id = made.sink.sink_id.as_str();
-    let refused = service.sinks.update(&call(), "acme", id, None, none).await;
-    assert_eq!(code_of(refused), "invalid_credentials");
+    let rejected = service.sinks.update(&call(), "acme", id, None, none).await;
+    assert_eq!(code_of(rejected), "invalid_credentials");
 }
 
 #[tokio::test]
@@ -248,9 +248,9 @@ async fn filter_that_can_never_match_is_rejected_with_the_reason() {
     };
     let new = |filter| NewSink { filter, ..webhook(URL, None) };
     let create = async |filter| service.sinks.create(&call(), "acme", new(filter)).await;
-    let refused = create(filter("alpha", "units")).await.unwrap_err();
-    assert_eq!(refused.pointer.as_deref(), Some("/filter/app_ids/0"));
-    assert!(refused.detail.contains("no formation 'alpha'"), "{}", refused.detail);
+    let rejected = create(filter("alpha", "units")).await.unwrap_err();
+    assert_eq!(rejected.pointer.as_deref(), Some("/filter/app_ids/0"));
+    assert!(rejected.detail.contains("no formation 'alpha'"), "{}", rejected.detail);
 
     let alpha = NewFormation {
         app_id: "alpha".to_owned(),
@@ -259,8 +259,8 @@ async fn filter_that_can_never_match_is_rejected_with_the_reason() {
         enrollment: None,
     };
     service.formations.create(&call(), "acme", alpha).await.unwrap();
-    let refused = create(filter("alpha", "units:1")).await.unwrap_err();
-    assert_eq!(refused.pointer.as_deref(), Some("/filter/collections/0"));
+    let rejected = create(filter("alpha", "units:1")).await.unwrap_err();
+    assert_eq!(rejected.pointer.as_deref(), Some("/filter/collections/0"));
     let made = create(filter("alpha", "units")).await.unwrap().value;
 
     // A sink can still be updated after a formation in its filter is deleted.
@@ -270,6 +270,6 @@ async fn filter_that_can_never_match_is_rejected_with_the_reason() {
     let kept = changes(filter("alpha", "tracks"));
     assert!(service.sinks.update(&call(), "acme", id, None, kept).await.is_ok());
     let other = changes(filter("beta", "tracks"));
-    let refused = service.sinks.update(&call(), "acme", id, None, other).await;
-    assert_eq!(code_of(refused), "invalid_filter");
+    let rejected = service.sinks.update(&call(), "acme", id, None, other).await;
+    assert_eq!(code_of(rejected), "invalid_filter");
 }

@@ -22,7 +22,7 @@ pub(super) struct Feed {
     tap: Tap,
     /// The state at the last poll, which the next poll is compared against.
     view: View,
-    looked_at: Instant,
+    polled_at: Instant,
     /// Rounds with the index at which each ends, oldest first.
     rounds: VecDeque<(u64, Round)>,
     /// Every change after this index is in `rounds`.
@@ -37,15 +37,15 @@ impl Feed {
             tap,
             complete_after: view.applied_index(),
             view,
-            looked_at: Instant::now(),
+            polled_at: Instant::now(),
             rounds: VecDeque::new(),
         }
     }
 
     /// Returns the current index and the rounds after `after`, or `None` if some are missing. Blocking.
     pub(super) fn since(&mut self, after: u64) -> Result<(u64, Option<Vec<Round>>), Error> {
-        if self.looked_at.elapsed() >= CHANGES_INTERVAL / 2 {
-            self.look()?;
+        if self.polled_at.elapsed() >= CHANGES_INTERVAL / 2 {
+            self.poll()?;
         }
         let first = self.rounds.partition_point(|(index, _)| *index <= after);
         let rounds = self.rounds.range(first..).map(|(_, round)| round.clone());
@@ -56,10 +56,10 @@ impl Feed {
     }
 
     /// Collects the changes since the last call, and returns the current index. Blocking.
-    pub(super) fn look(&mut self) -> Result<u64, Error> {
+    pub(super) fn poll(&mut self) -> Result<u64, Error> {
         let (view, touched) = self.tap.look();
         let (index, before) = (view.applied_index(), std::mem::replace(&mut self.view, view));
-        self.looked_at = Instant::now();
+        self.polled_at = Instant::now();
         match touched.map(|touched| notices(&touched, &before, &self.view)).transpose() {
             Ok(Some(round)) if round.is_empty() => {}
             Ok(Some(round)) => self.keep(index, round),

@@ -159,7 +159,7 @@ impl Watches {
             )
         })?;
         *shared = Arc::downgrade(&feed);
-        let index = feed.lock().unwrap_or_else(PoisonError::into_inner).look()?;
+        let index = feed.lock().unwrap_or_else(PoisonError::into_inner).poll()?;
         Ok((feed, index))
     }
 }

@@ -42,16 +42,16 @@ enum Owner {
 
 /// A path pattern and the permission required to read it. `~` is the owner's path, `^` is its organization's
 /// path, and a trailing `*` includes all subpaths.
-type Shown = (&'static str, Operation);
+type PathPattern = (&'static str, Operation);
 
 /// Returns the API paths that expose the rows of a key space.
-fn shown_at(space: Space) -> Option<(Owner, &'static [Shown])> {
+fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
     use Operation::*;
-    const USAGE: Shown = ("^/usage", ReadFormation);
-    const DEVICES: Shown = ("/certificates", ReadCertificate);
-    const INBOX: Shown = ("/enrollments*", ReadEnrollment);
-    const KEYS: Shown = ("/cluster/keys*", ReadKeys);
-    const STATUS: Shown = ("~/status", ReadSink);
+    const USAGE: PathPattern = ("^/usage", ReadFormation);
+    const DEVICES: PathPattern = ("/certificates", ReadCertificate);
+    const INBOX: PathPattern = ("/enrollments*", ReadEnrollment);
+    const KEYS: PathPattern = ("/cluster/keys*", ReadKeys);
+    const STATUS: PathPattern = ("~/status", ReadSink);
     Some(match space {
         Space::Organization => {
             (Owner::Organization, &[("~", ReadOrganization), ("/orgs", ReadOrganization), USAGE])
@@ -102,7 +102,7 @@ fn shown_at(space: Space) -> Option<(Owner, &'static [Shown])> {
 
 /// The paths that may have changed when the cluster's audit chain grows. The cluster's own rows can't serve as
 /// the signal, because they include the clock.
-const OF_CLUSTER_AUDIT: &[Shown] = &[
+const OF_CLUSTER_AUDIT: &[PathPattern] = &[
     ("/cluster/audit*", Operation::ReadClusterAudit),
     ("/jobs*", Operation::ReadCluster),
     ("/cluster/settings", Operation::ReadSettings),
@@ -111,7 +111,7 @@ const OF_CLUSTER_AUDIT: &[Shown] = &[
 
 /// Returns how many components of a key space's keys identify the owner.
 pub(super) fn key_depth(space: Space) -> Option<usize> {
-    shown_at(space).map(|(owner, _)| match owner {
+    paths_of(space).map(|(owner, _)| match owner {
         // A token's key doesn't include its formation, so the token itself is looked up.
         _ if space == Space::EnrollmentToken => 2,
         Owner::Cluster => 0,
@@ -142,9 +142,9 @@ pub(super) fn notices(
 }
 
 fn add(notices: &mut Vec<Notice>, space: Space, (org, id): (&str, &str), details: &ChangedPath) {
-    let Some((owner, mut shown)) = shown_at(space) else { return };
+    let Some((owner, mut patterns)) = paths_of(space) else { return };
     if matches!(space, Space::Audit | Space::Forwarding | Space::Job) && org.is_empty() {
-        shown = OF_CLUSTER_AUDIT;
+        patterns = OF_CLUSTER_AUDIT;
     }
     // The platform's counterparts of an organization's paths, such as providers, are under `/access`.
     let organization = if org.is_empty() { "/access".to_owned() } else { format!("/orgs/{org}") };
@@ -153,7 +153,7 @@ fn add(notices: &mut Vec<Notice>, space: Space, (org, id): (&str, &str), details
         Owner::Formation => format!("{organization}/formations/{id}"),
         Owner::Sink => format!("{organization}/sinks/{id}"),
     };
-    for &(pattern, operation) in shown {
+    for &(pattern, operation) in patterns {
         let path = pattern.trim_end_matches('*').replace('~', &own).replace('^', &organization);
         let change = match pattern {
             "~" => ChangedPath { path, ..details.clone() },

@@ -23,7 +23,7 @@ const CLUSTER_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between cluster messages while members, roles and alarms are unchanged.
 const QUIET_CLUSTER_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a watcher's permissions are reloaded, which bounds how long a revoked role remains in effect.
-const RIGHTS_INTERVAL: Duration = Duration::from_secs(1);
+const PERMISSIONS_INTERVAL: Duration = Duration::from_secs(1);
 /// A client that reads nothing for this long is disconnected, because the feed's view pins old rows on disk.
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the feed outlives a watcher, so that a reconnecting client misses nothing.
@@ -31,7 +31,7 @@ const LINGER: Duration = Duration::from_secs(10);
 
 /// The channel to a client. Each message carries the log index up to which all changes have been
 /// sent.
-type Outlet = mpsc::Sender<(u64, News)>;
+type UpdateSender = mpsc::Sender<(u64, News)>;
 
 /// One client's subscription to changes.
 pub struct Watcher {
@@ -50,18 +50,18 @@ impl Watcher {
     }
 
     /// Sends updates until the client disconnects, stops reading, or is no longer authenticated.
-    pub async fn run(self, outlet: Outlet) {
+    pub async fn run(self, sender: UpdateSender) {
         let ended = tokio::select! {
-            () = outlet.closed() => Ok(()),
-            ended = self.follow_rights(&outlet) => ended,
-            ended = self.tell_changes(&outlet) => ended,
-            ended = self.tell_flow(&outlet), if self.topics.contains(&Topic::Flow) => ended,
-            ended = self.tell_cluster(&outlet), if self.topics.contains(&Topic::Cluster) => ended,
+            () = sender.closed() => Ok(()),
+            ended = self.refresh_permissions(&sender) => ended,
+            ended = self.send_changes(&sender) => ended,
+            ended = self.send_flow(&sender), if self.topics.contains(&Topic::Flow) => ended,
+            ended = self.send_cluster(&sender), if self.topics.contains(&Topic::Cluster) => ended,
         };
         if let Err(error) = ended {
             tracing::debug!(%error, "a watch ended");
         }
-        drop(outlet);
+        drop(sender);
         sleep(LINGER).await;
     }
 
@@ -69,22 +69,22 @@ impl Watcher {
         self.call.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    async fn follow_rights(&self, outlet: &Outlet) -> Result<(), Error> {
+    async fn refresh_permissions(&self, sender: &UpdateSender) -> Result<(), Error> {
         loop {
-            sleep(RIGHTS_INTERVAL).await;
+            sleep(PERMISSIONS_INTERVAL).await;
             let before = self.call().caller;
             let now = self.watches.authenticator.refresh(&before).await?;
             let differs = now.grants().ne(before.grants());
             self.call.lock().unwrap_or_else(PoisonError::into_inner).caller = now;
             if differs {
-                send(outlet, self.position(), News::Reset("your permissions changed")).await?;
+                send(sender, self.position(), News::Reset("your permissions changed")).await?;
             }
         }
     }
 
     /// Sends changed paths. Runs even without that topic, to advance the position and refresh the
     /// feed's view.
-    async fn tell_changes(&self, outlet: &Outlet) -> Result<(), Error> {
+    async fn send_changes(&self, sender: &UpdateSender) -> Result<(), Error> {
         loop {
             let (feed, after) = (self.feed.clone(), self.position());
             if self.watches.store.applied_index() > after {
@@ -99,7 +99,7 @@ impl Watcher {
                     None => Some(News::Reset("this node no longer has those changes")),
                 };
                 if let Some(news) = news {
-                    send(outlet, index, news).await?;
+                    send(sender, index, news).await?;
                 }
                 self.position.store(index, Ordering::Relaxed);
             }
@@ -113,7 +113,7 @@ impl Watcher {
         let mut named = HashSet::new();
         let notices = rounds.iter().flat_map(|round| round.iter());
         notices
-            .filter(|notice| self.reach.shows(&caller, notice.operation, notice.resource()))
+            .filter(|notice| self.reach.is_visible(&caller, notice.operation, notice.resource()))
             .map(|notice| &notice.change)
             .filter(|&change| {
                 change.deleted || named.insert((&change.path, change.revision, change.below))
@@ -122,14 +122,14 @@ impl Watcher {
             .collect()
     }
 
-    async fn tell_flow(&self, outlet: &Outlet) -> Result<(), Error> {
+    async fn send_flow(&self, sender: &UpdateSender) -> Result<(), Error> {
         loop {
             let flows = self.watches.hub.flows.or_read(self.watches.flow.current(0)).await?;
             let caller = self.call().caller;
-            let shown = flows
+            let visible = flows
                 .iter()
                 .filter(|(org, _)| {
-                    self.reach.shows(
+                    self.reach.is_visible(
                         &caller,
                         Operation::ReadSink,
                         Resource::Organization(org.as_str()),
@@ -137,13 +137,13 @@ impl Watcher {
                 })
                 .map(|(org, (_, flow))| (format!("/orgs/{org}"), Flow::clone(flow)))
                 .collect();
-            send(outlet, self.position(), News::Flow(shown)).await?;
+            send(sender, self.position(), News::Flow(visible)).await?;
             sleep(FLOW_INTERVAL).await;
         }
     }
 
-    async fn tell_cluster(&self, outlet: &Outlet) -> Result<(), Error> {
-        let (mut told, mut due) = (Vec::new(), Instant::now());
+    async fn send_cluster(&self, sender: &UpdateSender) -> Result<(), Error> {
+        let (mut sent, mut due) = (Vec::new(), Instant::now());
         loop {
             let call = self.call();
             if call.caller.may(Operation::ReadCluster, Resource::Platform) {
@@ -153,9 +153,9 @@ impl Watcher {
                 };
                 let cluster = self.watches.hub.cluster.or_read(read).await?;
                 let outline: Vec<_> = cluster.0.nodes.iter().map(outline).collect();
-                if outline != told || due <= Instant::now() {
-                    (told, due) = (outline, Instant::now() + QUIET_CLUSTER_INTERVAL);
-                    send(outlet, self.position(), News::Cluster(cluster)).await?;
+                if outline != sent || due <= Instant::now() {
+                    (sent, due) = (outline, Instant::now() + QUIET_CLUSTER_INTERVAL);
+                    send(sender, self.position(), News::Cluster(cluster)).await?;
                 }
             }
             sleep(CLUSTER_INTERVAL).await;
@@ -169,7 +169,7 @@ fn outline(node: &NodeStatus) -> impl PartialEq + use<> {
     (node.node_id, node.role, node.voter, alarms)
 }
 
-async fn send(outlet: &Outlet, index: u64, news: News) -> Result<(), Error> {
-    let sent = outlet.send_timeout((index, news), SEND_TIMEOUT).await;
+async fn send(sender: &UpdateSender, index: u64, news: News) -> Result<(), Error> {
+    let sent = sender.send_timeout((index, news), SEND_TIMEOUT).await;
     sent.map_err(|_| Error::new(Kind::Unavailable, "timeout", "the client stopped reading"))
 }

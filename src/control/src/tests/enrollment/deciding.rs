@@ -52,8 +52,8 @@ async fn strict_formation_requires_an_operator_decision_and_the_device_polls_for
 #[tokio::test]
 async fn approval_certifies_the_reviewed_node_id_and_ignores_the_requested_tier() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
-    let wishes = Applicant { tier: Some(Tier::Enterprise), ..applicant(1, "hq", None) };
-    waits(service.enrollment.enroll(wishes).await.unwrap().value);
+    let requests_top_tier = Applicant { tier: Some(Tier::Enterprise), ..applicant(1, "hq", None) };
+    waits(service.enrollment.enroll(requests_top_tier).await.unwrap().value);
     let (call, key) = (call(), public(1).to_string());
     let approve =
         |node| service.enrollment_requests.approve(&call, "acme", "alpha", &key, approval(node));
@@ -77,20 +77,20 @@ async fn repeated_requests_from_a_pending_device_cause_no_further_writes() {
 #[tokio::test]
 async fn pending_requests_are_limited_per_source_and_excess_ones_write_nothing() {
     let (service, _) = formation(EnrollmentPolicy::Strict).await;
-    let ask = |number: u8, source: &str| {
+    let request = |number: u8, source: &str| {
         let source = source.to_owned();
         service
             .enrollment
             .enroll(Applicant { source, ..applicant(number, &format!("n{number}"), None) })
     };
-    let places = u8::try_from(REQUESTS_PER_SOURCE_MAX).unwrap();
-    for number in 1..=places {
-        waits(ask(number, "192.0.2.1").await.unwrap().value);
+    let slots = u8::try_from(REQUESTS_PER_SOURCE_MAX).unwrap();
+    for number in 1..=slots {
+        waits(request(number, "192.0.2.1").await.unwrap().value);
     }
     let written = service.status.applied_index();
     for number in 101..=110 {
-        assert_eq!(code_of(ask(number, "192.0.2.1").await), "too_many_requests");
+        assert_eq!(code_of(request(number, "192.0.2.1").await), "too_many_requests");
     }
     assert_eq!(service.status.applied_index(), written);
-    waits(ask(120, "192.0.2.2").await.unwrap().value);
+    waits(request(120, "192.0.2.2").await.unwrap().value);
 }

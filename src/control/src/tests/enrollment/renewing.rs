@@ -6,7 +6,7 @@ use super::*;
 use crate::enrollment::certificates::Renewal;
 
 /// Certificates are backdated by a minute, so one with this lifetime is due for renewal immediately.
-const DUE_AT_ONCE_MS: u64 = 20_000;
+const DUE_IMMEDIATELY_MS: u64 = 20_000;
 
 async fn renew(
     service: &Service,
@@ -47,7 +47,7 @@ async fn set_formations_validity(service: &Service, validity_ms: u64) {
 
 /// Enrolls a device whose certificate is due immediately, and whose next one will be valid for a day.
 async fn due_once(service: &Service, token: Option<&str>) -> Certificate {
-    set_formations_validity(service, DUE_AT_ONCE_MS).await;
+    set_formations_validity(service, DUE_IMMEDIATELY_MS).await;
     let first = enrolled(service.enrollment.enroll(applicant(1, "a", token)).await.unwrap().value);
     set_formations_validity(service, 24 * 3600 * 1000).await;
     first.certificate
@@ -62,10 +62,10 @@ async fn successor(service: &Service, certificate: &Certificate) -> (u64, u64) {
 #[tokio::test]
 async fn a_renewal_keeps_an_operators_short_validity_unless_the_formations_is_shorter() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
-    let first = issued(&service, Some(DUE_AT_ONCE_MS)).await;
-    assert_eq!(successor(&service, &first).await, (2, DUE_AT_ONCE_MS));
+    let first = issued(&service, Some(DUE_IMMEDIATELY_MS)).await;
+    assert_eq!(successor(&service, &first).await, (2, DUE_IMMEDIATELY_MS));
     set_formations_validity(&service, 0).await;
-    assert_eq!(successor(&service, &first).await, (3, DUE_AT_ONCE_MS));
+    assert_eq!(successor(&service, &first).await, (3, DUE_IMMEDIATELY_MS));
     set_formations_validity(&service, 15_000).await;
     assert_eq!(successor(&service, &first).await, (4, 15_000));
 }
@@ -73,13 +73,13 @@ async fn a_renewal_keeps_an_operators_short_validity_unless_the_formations_is_sh
 #[tokio::test]
 async fn a_renewal_keeps_a_tokens_short_validity_even_after_the_token_is_deleted() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
-    let brief = NewToken { certificate_validity_ms: Some(DUE_AT_ONCE_MS), ..new_token(None) };
+    let brief = NewToken { certificate_validity_ms: Some(DUE_IMMEDIATELY_MS), ..new_token(None) };
     let (token_id, secret) = token_of(&service, brief).await;
     let first =
         enrolled(service.enrollment.enroll(applicant(1, "a", Some(&secret))).await.unwrap().value);
-    assert_eq!(successor(&service, &first.certificate).await, (2, DUE_AT_ONCE_MS));
+    assert_eq!(successor(&service, &first.certificate).await, (2, DUE_IMMEDIATELY_MS));
     service.enrollment_tokens.delete(&call(), "acme", &token_id).await.unwrap();
-    assert_eq!(successor(&service, &first.certificate).await, (3, DUE_AT_ONCE_MS));
+    assert_eq!(successor(&service, &first.certificate).await, (3, DUE_IMMEDIATELY_MS));
 }
 
 #[tokio::test]
@@ -104,18 +104,18 @@ async fn certificate_is_renewed_once_when_due_and_retries_return_the_same_one() 
 async fn device_renews_by_enrolling_again_with_an_exhausted_token() {
     let (service, _) = formation(EnrollmentPolicy::Controlled).await;
     let (token_id, secret) = token(&service, Some(1)).await;
-    let ask = || async {
+    let request = || async {
         let reply = service.enrollment.enroll(applicant(1, "a", Some(&secret))).await;
         enrolled(reply.unwrap().value)
     };
     let first = due_once(&service, Some(&secret)).await;
-    let second = ask().await;
+    let second = request().await;
     accepted_by_the_mesh(&second);
     let renewed = &second.certificate;
     assert_eq!((renewed.generation, renewed.subject), (2, first.subject));
     assert_eq!((renewed.tier, renewed.permissions), (first.tier, first.permissions));
     assert!(second.renew_after.unwrap() > now_ms());
-    assert_eq!(ask().await.certificate, *renewed);
+    assert_eq!(request().await.certificate, *renewed);
     assert_eq!(
         service.enrollment_tokens.get(&call(), "acme", &token_id).await.unwrap().value.uses,
         1
