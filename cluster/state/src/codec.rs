@@ -7,6 +7,10 @@
 use std::cell::Cell;
 
 use minicbor::{Decode, Encode};
+use thiserror::Error;
+
+#[doc(hidden)]
+pub use crate::compat::decode;
 
 /// Encoded values up to this size are copied out of the thread-local buffer. Larger values take ownership
 /// of the buffer instead.
@@ -31,16 +35,27 @@ pub fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
     bytes
 }
 
-/// Decodes a record or command.
+/// The reason why bytes could not be decoded.
+#[derive(Debug, Error)]
+pub enum DecodeError {
+    /// The bytes are not a valid encoding of the type.
+    #[error(transparent)]
+    Malformed(#[from] minicbor::decode::Error),
+    /// This many bytes remain after the value.
+    #[error("{0} bytes follow the value")]
+    TrailingBytes(usize),
+}
+
+/// Decodes a record or command that spans all of `bytes`.
 ///
 /// # Errors
-/// Returns a description of the decoding failure. Trailing bytes are an error.
-pub fn decode<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
+/// See [`DecodeError`].
+pub fn decode_exact<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, DecodeError> {
     let mut decoder = minicbor::Decoder::new(bytes);
-    let value = decoder.decode().map_err(|error| error.to_string())?;
+    let value = decoder.decode()?;
     match bytes.len() - decoder.position() {
         0 => Ok(value),
-        left => Err(format!("{left} bytes follow the value")),
+        left => Err(DecodeError::TrailingBytes(left)),
     }
 }
 

@@ -18,6 +18,7 @@
 //! * [`record`]: the stored values.
 //! * [`command`]: the closed set of commands.
 //! * [`outcome`]: the result of a command: success with a value, or rejection with a reason.
+//! * [`rejection`]: the message IDs of rejections, and their texts.
 //! * [`mod@apply`]: the state transition function.
 //! * [`audit`]: hash chaining of audit log entries.
 //! * [`query`]: typed reads, used by `apply` and by all readers of a view.
@@ -27,12 +28,14 @@ pub mod apply;
 pub mod audit;
 pub mod codec;
 pub mod command;
+mod compat;
 pub mod hash;
 pub mod ids;
 pub mod keys;
 pub mod outcome;
 pub mod query;
 pub mod record;
+pub mod rejection;
 pub mod space;
 
 pub use apply::{Applied, EntryPosition, apply};

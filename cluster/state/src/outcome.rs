@@ -243,7 +243,7 @@ pub mod code {
         PROOF_USED = "proof_used";
         /// The organization has reached one of its quotas.
         QUOTA_EXCEEDED = "quota_exceeded";
-        /// A encrypted secret isn't bound to the next record version.
+        /// An encrypted secret isn't bound to the next record version.
         RECORD_VERSION_CONFLICT = "record_version_conflict";
         /// The key has no pending enrollment request.
         REQUEST_NOT_FOUND = "request_not_found";

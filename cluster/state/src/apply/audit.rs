@@ -9,9 +9,9 @@ use crate::codec;
 use crate::command::{Actor, Command, RuleChange, SeekTarget};
 use crate::ids::{AppId, Hash32, OrgId, TokenId};
 use crate::keys;
-use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, AuditDetail, AuditEntry, AuditHead, SinkStart};
+use crate::rejection::Verdict;
 use crate::space::{ReadError, Space};
 
 /// The result of an audit entry whose action succeeded.
@@ -203,13 +203,13 @@ pub(super) fn record_request(
     entry: &Entry,
     actor: &Actor,
     subject: Option<Subject>,
-    outcome: &Outcome,
+    verdict: &Verdict,
 ) -> Result<(), ReadError> {
     let Some(Subject { action, org, existed, target, details }) = subject else {
         return Ok(());
     };
-    let result = match outcome {
-        Outcome::Refused(refusal) => refusal.code.as_str(),
+    let result = match verdict {
+        Err(rejection) => rejection.code(),
         // Each rejection in the command already has its own entry.
         _ if action == AuditAction::Refused => return Ok(()),
         _ => DONE,
@@ -220,7 +220,7 @@ pub(super) fn record_request(
     };
     let new = NewEntry { actor, action, target: &target, result, count: 1 };
     match details {
-        Some(draft) => draft.write(overlay, entry.index, outcome, |overlay, details| {
+        Some(draft) => draft.write(overlay, entry.index, verdict, |overlay, details| {
             append_detailed(overlay, entry, chain, new, details)
         }),
         None => append(overlay, entry, chain, new),

@@ -14,6 +14,7 @@ use super::overlay::Overlay;
 use crate::codec;
 use crate::ids::OrgId;
 use crate::keys;
+use crate::query;
 use crate::record::{AuditHead, AuditMark};
 use crate::space::{ReadError, Reader, Space};
 
@@ -82,12 +83,11 @@ impl ChainHead {
 
 /// Splits the chain head off an organization's row, if present.
 fn cut_head(mut row: Vec<u8>) -> Result<(Vec<u8>, Option<AuditHead>), ReadError> {
-    let damaged = |reason| ReadError::Decode { space: Space::Organization.name(), reason };
     let mut decoder = Decoder::new(&row);
-    decoder.skip().map_err(|error| damaged(error.to_string()))?;
+    decoder.skip().map_err(|error| query::corrupt(Space::Organization, error))?;
     let length = decoder.position();
-    let head = row.get(length..).filter(|head| !head.is_empty()).map(codec::decode);
-    let head = head.transpose().map_err(damaged)?;
+    let head = row.get(length..).filter(|head| !head.is_empty()).map(codec::decode_exact);
+    let head = head.transpose().map_err(|error| query::corrupt(Space::Organization, error))?;
     row.truncate(length);
     Ok((row, head))
 }

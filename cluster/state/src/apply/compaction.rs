@@ -2,9 +2,10 @@
 
 use super::documents::{OpenDocument, check_saved_form};
 use super::staging;
-use super::work::{ApplyContext, Decided, refuse, shown};
+use super::work::{ApplyContext, Decided, echo, reject};
 use crate::command::{CompactDocument, SavedForm};
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
+use crate::rejection::Message;
 
 /// Replaces the base and the changes that a saved form covers.
 pub(super) fn compact(work: &mut ApplyContext<'_>, command: CompactDocument) -> Decided {
@@ -18,18 +19,14 @@ pub(super) fn compact(work: &mut ApplyContext<'_>, command: CompactDocument) -> 
     check_saved_form(&saved)?;
     let mut open = OpenDocument::open(work, &org_id, &app_id, &document)?;
     if !open.existed {
-        let detail = format!("there is no document '{}'", shown(document.as_str()));
-        return refuse(RefusalKind::NotFound, code::DOCUMENT_NOT_FOUND, detail);
+        return reject(Message::DocumentNotFound { document: echo(document.as_str()) });
     }
     if open.record.deleted {
-        let detail = format!("the document '{document}' is deleted");
-        return refuse(RefusalKind::Conflict, code::DOCUMENT_DELETED, detail);
+        return reject(Message::DocumentDeleted { document: document.clone() });
     }
     let (base, last) = (open.record.base_sequence, open.record.document_sequence);
     if through <= base || through > last {
-        let detail =
-            format!("the saved form ends with {through}, it must end in {base}+1..={last}");
-        return refuse(RefusalKind::Conflict, code::STALE_COMPACTION, detail);
+        return reject(Message::StaleCompaction { through, base, last });
     }
     open.compact(work, through, &saved)?;
     open.close(work)?;

@@ -1,13 +1,14 @@
 //! Cursors: the acknowledged position of each sink. Only a new round moves a cursor backward.
 
 use super::version;
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::command::{CommitCursors, CursorAdvance, DELIVERY_FROM, SeekTarget};
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{CURSOR_RANGES_MAX, Cursor, OrganizationCounters, SinkStart};
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// Advances cursors. An invalid advance is dropped without affecting the rest.
@@ -54,12 +55,11 @@ pub(super) fn place(
         SeekTarget::Start(SinkStart::Snapshot) => (0, Some(last)),
         SeekTarget::Sequence(next) if next > trimmed && next - 1 <= last => (next - 1, None),
         SeekTarget::Sequence(next) => {
-            let detail = format!(
-                "could not seek to {next}: the journal allows {} to {}; a seek to the snapshot delivers all documents",
-                trimmed + 1,
-                last + 1
-            );
-            return refuse(RefusalKind::Invalid, code::INVALID_POSITION, detail);
+            return reject(Message::SeekOutOfRange {
+                sequence: next,
+                first: trimmed + 1,
+                last: last + 1,
+            });
         }
     };
     cursor.ahead.clear();

@@ -9,7 +9,7 @@
 //! The command that advances the sink's cursor past an event also copies the event out of the journal, so
 //! that the journal can be trimmed up to the cursor as usual.
 
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use super::{cursors, jobs, sink, staging, version};
 use crate::codec;
 use crate::command::{
@@ -18,12 +18,13 @@ use crate::command::{
 };
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
     ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, HaltCause, JobTask, JournalRow, LetterChoice,
     LetterCount, LetterState, REASON_BYTES_MAX,
 };
+use crate::rejection::Message;
 use crate::space::{ReadError, Space};
 
 /// Records the outcome of a sink's rejected events.
@@ -100,8 +101,7 @@ pub(super) fn redrive(
 pub(super) fn discard(work: &mut ApplyContext<'_>, command: &DiscardLetters) -> Decided {
     let DiscardLetters { org_id, sink_id, choice, reason } = command;
     if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX {
-        let detail = format!("the reason must have 1 to {REASON_BYTES_MAX} bytes");
-        return refuse(RefusalKind::Invalid, code::INVALID_REASON, detail);
+        return reject(Message::DiscardReasonLength);
     }
     let of = (org_id, sink_id);
     jobs::finish_redrives(work, org_id)?;
@@ -134,10 +134,7 @@ fn staged_row(
 ) -> Decided<JournalRow> {
     let StagedLetter { app_id, document, id, parts } = staged;
     let bytes = staging::take(work, (org, app_id, document), id, *parts)?;
-    codec::decode(&bytes).or_else(|reason| {
-        let detail = format!("what is staged as {id} is no journal row: {reason}");
-        refuse(RefusalKind::Invalid, code::INVALID_STAGED_BYTES, detail)
-    })
+    codec::decode_exact(&bytes).or_else(|_| reject(Message::StagedRowMalformed { id: *id }))
 }
 
 fn chosen(
@@ -176,11 +173,11 @@ fn set_aside_one(
     let encoded = codec::encode(row);
     let bytes = encoded.len() as u64;
     if !count.has_room(bytes) {
-        let detail = format!(
-            "the sink '{}/{}' has {} dead letters and no room for more: redrive or discard some",
-            of.0, of.1, count.letters
-        );
-        return refuse(RefusalKind::TooMany, code::DEAD_LETTERS_FULL, detail);
+        return reject(Message::DeadLettersFull {
+            org: of.0.clone(),
+            sink: of.1.clone(),
+            count: count.letters,
+        });
     }
     let Some((sequence, stored)) = row.clone().into_events(of.0, event.sequence).next() else {
         return Ok(());

@@ -1,13 +1,13 @@
 //! A document's rows while events are added to it: head record, base, changes, index.
 
 use super::version;
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::codec;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
-use crate::outcome::{RefusalKind, code};
 use crate::query;
 use crate::record::{Arrival, ChangeRow, Divergence, Document, StoredChange};
+use crate::rejection::Message;
 use crate::space::{Reader, Space};
 
 /// Size in bytes of one part of a base; the last part may be smaller.
@@ -123,8 +123,7 @@ impl<'d> OpenDocument<'d> {
         }
         let Extension { mut heads, deps, hashes, change } = extension;
         if change.bytes.is_empty() {
-            let detail = "what extends a document can't be empty";
-            return refuse(RefusalKind::Invalid, code::INVALID_SAVED_FORM, detail);
+            return reject(Message::EmptyExtension);
         }
         for dep in &deps {
             self.check_ancestor(work, &change.hash, dep)?;
@@ -133,11 +132,11 @@ impl<'d> OpenDocument<'d> {
         // describe this document.
         let contained = |head| [&heads, &deps, &hashes].iter().any(|hashes| hashes.contains(head));
         if let Some(missed) = self.record.heads.iter().find(|head| !contained(head)) {
-            let detail = format!(
-                "snapshot {} of document '{}' lacks {missed}, which is committed",
-                change.hash, self.key
-            );
-            return refuse(RefusalKind::Conflict, code::MISSING_ANCESTOR, detail);
+            return reject(Message::MissingHead {
+                document: self.key.clone(),
+                snapshot: change.hash,
+                head: *missed,
+            });
         }
         let sequence = self.next_event(work);
         for hash in heads.iter().chain(&hashes) {
@@ -316,11 +315,11 @@ impl<'d> OpenDocument<'d> {
         if self.has_change(work, dep)? {
             return Ok(());
         }
-        let detail = format!(
-            "change {hash} of document '{}' builds on {dep}, which isn't committed",
-            self.key
-        );
-        refuse(RefusalKind::Conflict, code::MISSING_ANCESTOR, detail)
+        reject(Message::MissingDependency {
+            document: self.key.clone(),
+            change: *hash,
+            dependency: *dep,
+        })
     }
 
     fn has_change(&self, work: &ApplyContext<'_>, hash: &Hash32) -> Decided<bool> {
@@ -371,8 +370,7 @@ impl<'d> OpenDocument<'d> {
 /// Rejects an empty saved form, which would make the document unreadable.
 pub(super) fn check_saved_form(saved: &[u8]) -> Decided<()> {
     if saved.is_empty() {
-        let detail = "a document's saved form can't be empty";
-        return refuse(RefusalKind::Invalid, code::INVALID_SAVED_FORM, detail);
+        return reject(Message::EmptySavedForm);
     }
     Ok(())
 }

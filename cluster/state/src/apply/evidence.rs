@@ -2,13 +2,14 @@
 
 use super::audit::{DONE, NewEntry, append_detailed};
 use super::chain::set_mark;
-use super::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
+use super::work::{ApplyContext, Decided, check_revision, found, reject, shown};
 use crate::audit::chain_target;
 use crate::command::{Actor, RecordAccesses, ReportForwarding, SetForwarding, SignAudit};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, AuditMark, Forwarding};
+use crate::rejection::Message;
 use crate::space::{Reader, Space};
 
 /// Writes one entry per access.
@@ -39,13 +40,13 @@ pub(super) fn sign(work: &mut ApplyContext<'_>, actor: &Actor, command: &SignAud
     let SignAudit { org_id, checkpoint, new_key } = command;
     let (chain, head) = (org_id.as_ref(), checkpoint.head);
     let signed = query::audit_entry(&work.rows, chain, head.number)?;
-    found(signed.filter(|entry| entry.hash == head.hash), || {
-        format!("audit entry {} with the hash {}", head.number, head.hash)
+    found(signed.filter(|entry| entry.hash == head.hash), || Message::AuditEntryNotFound {
+        number: head.number,
+        hash: head.hash,
     })?;
     if let Some(key) = new_key {
         if work.rows.has(Space::AuditKey, &keys::audit_secret(None))? {
-            let detail = "another node has just made the key for checkpoints; try again";
-            return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+            return reject(Message::CheckpointKeyExists);
         }
         work.rows.put_record(Space::AuditKey, keys::audit_secret(None), key)?;
     }
@@ -77,7 +78,7 @@ pub(super) fn set_forwarding(work: &mut ApplyContext<'_>, command: SetForwarding
             work.rows.put_record(Space::Forwarding, key, &forwarding)?;
         }
         None => {
-            found(before, || "forwarding of this audit chain".to_owned())?;
+            found(before, || Message::ForwardingNotFound)?;
             work.rows.delete(Space::Forwarding, key)?;
             work.rows.delete_range(Space::AuditMark, &keys::forwarded_range(owner), &|_| true)?;
         }

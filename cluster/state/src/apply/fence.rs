@@ -3,8 +3,8 @@
 use super::overlay::Overlay;
 use super::work::Entry;
 use crate::command::{Command, Fence};
-use crate::outcome::{Refusal, RefusalKind, code};
 use crate::query;
+use crate::rejection::Message;
 use crate::space::ReadError;
 
 /// Returns a rejection for a leader-only command unless the proposer's term and epoch are current.
@@ -16,11 +16,9 @@ pub(super) fn check(
     entry: &Entry,
     fence: Fence,
     command: &Command,
-) -> Result<Option<Refusal>, ReadError> {
-    let refused = |code, detail| Ok(Some(Refusal::new(RefusalKind::Fenced, code, detail)));
+) -> Result<Option<Message>, ReadError> {
     if fence.term != entry.term {
-        let detail = format!("proposed in term {}, logged in term {}", fence.term, entry.term);
-        return refused(code::STALE_TERM, detail);
+        return Ok(Some(Message::StaleTerm { proposed: fence.term, logged: entry.term }));
     }
     // These two commands are proposed before their leader has an epoch.
     if matches!(command, Command::ClaimEpoch(_) | Command::InitializeCluster(_)) {
@@ -29,9 +27,8 @@ pub(super) fn check(
     let newest = query::epoch(overlay)?.map(|newest| newest.epoch);
     if fence.epoch != newest {
         let number = |epoch: Option<crate::ids::Epoch>| epoch.map_or(0, |epoch| epoch.0);
-        let detail =
-            format!("proposed in epoch {}, the newest is {}", number(fence.epoch), number(newest));
-        return refused(code::STALE_EPOCH, detail);
+        let (proposed, current) = (number(fence.epoch), number(newest));
+        return Ok(Some(Message::StaleEpoch { proposed, current }));
     }
     Ok(None)
 }

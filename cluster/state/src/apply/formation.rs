@@ -3,16 +3,17 @@
 use super::cascade;
 use super::overlay::Overlay;
 use super::slots;
-use super::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
+use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
 use crate::command::{CreateFormation, DeleteFormation, UpdateFormation};
-use crate::ids::{AppId, OrgId};
+use crate::ids::{AppId, OrgId, check_name};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
     EnrollmentSettings, Formation, FormationStatus, MeshAccess, MeshIdOwner,
     PEER_ADDRESS_BYTES_MAX, STATIC_PEERS_MAX,
 };
+use crate::rejection::Message;
 use crate::space::{ReadError, Space};
 
 /// Length of a mesh ID, in characters.
@@ -29,33 +30,26 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> D
         static_peers,
         enrollment,
     } = command;
-    if let Err(invalid) = AppId::parse(app_id.as_str()) {
-        return refuse(RefusalKind::Invalid, code::INVALID_APP_ID, invalid.0);
+    if let Err(error) = check_name(app_id.as_str()) {
+        return reject(Message::InvalidAppId { error });
     }
     check_mesh_id(&mesh_id)?;
     check_static_peers(&static_peers)?;
     if genesis.record_version != 1 {
-        return refuse(
-            RefusalKind::Conflict,
-            code::RECORD_VERSION_CONFLICT,
-            format!("a new genesis must have record version 1, not {}", genesis.record_version),
-        );
+        return reject(Message::GenesisVersion { version: genesis.record_version });
     }
     let organization = work.parent_organization(&org_id)?;
     if query::formation(&work.rows, &org_id, &app_id)?.is_some() {
-        let detail = format!("the formation '{org_id}/{app_id}' exists already");
-        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+        return reject(Message::FormationExists { org: org_id, app: app_id });
     }
     if query::mesh_id_owner(&work.rows, &mesh_id)?.is_some() {
         // The rejection doesn't reveal the owner, which may be another organization.
-        let detail = format!("the mesh id {mesh_id} is taken; make a new genesis");
-        return refuse(RefusalKind::Conflict, code::MESH_ID_TAKEN, detail);
+        return reject(Message::MeshIdTaken { mesh_id });
     }
     let mut counters = query::counters(&work.rows, &org_id)?;
     let max = organization.quotas.max_formations;
     if counters.formations >= max {
-        let detail = format!("the organization '{org_id}' may have {max} formations");
-        return refuse(RefusalKind::TooMany, code::QUOTA_EXCEEDED, detail);
+        return reject(Message::FormationQuota { org: org_id, max });
     }
     counters.formations += 1;
     let key = keys::formation(&org_id, &app_id);
@@ -148,7 +142,10 @@ pub(super) fn keep_access_by_secret(rows: &mut Overlay<'_>) -> Result<(), ReadEr
 
 fn existing(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<Formation> {
     let formation = query::formation(&work.rows, org, app)?;
-    found(formation, || format!("formation '{}/{}'", shown(org.as_str()), shown(app.as_str())))
+    found(formation, || Message::FormationNotFound {
+        org: echo(org.as_str()),
+        app: echo(app.as_str()),
+    })
 }
 
 fn write(work: &mut ApplyContext<'_>, formation: Formation) -> Decided {
@@ -164,11 +161,7 @@ fn check_mesh_id(mesh_id: &str) -> Decided<()> {
     if mesh_id.len() == MESH_ID_BYTES && mesh_id.bytes().all(upper_hex) {
         return Ok(());
     }
-    refuse(
-        RefusalKind::Invalid,
-        code::INVALID_MESH_ID,
-        format!("a mesh id must have {MESH_ID_BYTES} upper-case hex characters"),
-    )
+    reject(Message::InvalidMeshId { length: MESH_ID_BYTES })
 }
 
 fn check_static_peers(peers: &[String]) -> Decided<()> {
@@ -176,8 +169,5 @@ fn check_static_peers(peers: &[String]) -> Decided<()> {
     if peers.len() <= STATIC_PEERS_MAX && peers.iter().all(fits) {
         return Ok(());
     }
-    let detail = format!(
-        "static_peers may have {STATIC_PEERS_MAX} entries of 1 to {PEER_ADDRESS_BYTES_MAX} bytes"
-    );
-    refuse(RefusalKind::Invalid, code::INVALID_STATIC_PEERS, detail)
+    reject(Message::InvalidStaticPeers)
 }

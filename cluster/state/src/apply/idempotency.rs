@@ -2,12 +2,13 @@
 
 use super::overlay::Overlay;
 use super::work::Entry;
-use crate::codec::{self, Key};
+use crate::codec::Key;
 use crate::command::{Actor, IDEMPOTENCY_KEY_BYTES_MAX, Idempotency};
 use crate::keys;
-use crate::outcome::{Outcome, Refusal, RefusalKind, code};
+use crate::outcome::{RefusalKind, code};
 use crate::query;
 use crate::record::IdempotencyRecord;
+use crate::rejection::{Message, Verdict, decode_verdict, encode_verdict};
 use crate::space::{ReadError, Reader, Space};
 
 /// Maximum number of expired records that one entry purges. An entry adds at most one, so a backlog shrinks.
@@ -18,14 +19,14 @@ pub(super) enum IdempotencyLookup {
     /// No result is stored, so the request must be applied.
     New,
     /// The request was already applied, and gets the same result again.
-    Answered {
-        /// The outcome of the first attempt.
-        outcome: Outcome,
+    Replayed {
+        /// The result of the first attempt.
+        verdict: Verdict,
         /// The log index at which the request was first applied.
         index: u64,
     },
     /// The idempotency key can't be used for this request.
-    Refused(Refusal),
+    Rejected(Message),
 }
 
 /// Looks up the stored result of a request that may be a retry.
@@ -39,44 +40,39 @@ pub(super) fn look_up(
         return Ok(IdempotencyLookup::New);
     };
     if !key_is_valid(key) {
-        return Ok(IdempotencyLookup::Refused(Refusal::new(
-            RefusalKind::Invalid,
-            code::INVALID_IDEMPOTENCY_KEY,
-            format!("an idempotency key must have 1 to {IDEMPOTENCY_KEY_BYTES_MAX} bytes"),
-        )));
+        return Ok(IdempotencyLookup::Rejected(Message::IdempotencyKeyLength));
     }
     match query::idempotency_record(overlay, &actor.principal, key)? {
         Some(record) if record.expires_at < entry.now => Ok(IdempotencyLookup::New),
         Some(record) if record.request_digest == *request_digest => {
-            let outcome = codec::decode(&record.outcome)
-                .map_err(|reason| ReadError::Decode { space: Space::Idempotency.name(), reason })?;
-            Ok(IdempotencyLookup::Answered { outcome, index: record.index })
+            let verdict = decode_verdict(&record.outcome)
+                .map_err(|error| query::corrupt(Space::Idempotency, error))?;
+            Ok(IdempotencyLookup::Replayed { verdict, index: record.index })
         }
-        Some(_) => Ok(IdempotencyLookup::Refused(Refusal::new(
-            RefusalKind::Conflict,
-            code::IDEMPOTENCY_KEY_REUSED,
-            "the idempotency key was used for another request; use a new one",
-        ))),
+        Some(_) => Ok(IdempotencyLookup::Rejected(Message::IdempotencyKeyReused)),
         None => Ok(IdempotencyLookup::New),
     }
 }
 
 /// Stores a request's result, unless a retry could produce a different one.
+///
+/// Returns the result in the form that was stored, so that the first attempt and its retries get the same
+/// response. Before cluster version 8, that includes the frozen text of a rejection.
 pub(super) fn keep(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
     actor: &Actor,
     idempotency: Option<&Idempotency>,
-    outcome: &Outcome,
-) -> Result<(), ReadError> {
+    verdict: Verdict,
+) -> Result<Verdict, ReadError> {
     let Some(Idempotency { key, request_digest }) = idempotency else {
-        return Ok(());
+        return Ok(verdict);
     };
-    if !is_kept(outcome) || !key_is_valid(key) {
-        return Ok(());
+    if !is_kept(&verdict) || !key_is_valid(key) {
+        return Ok(verdict);
     }
     let Some(settings) = query::settings(overlay)? else {
-        return Ok(());
+        return Ok(verdict);
     };
     if let Some(expired) = query::idempotency_record(overlay, &actor.principal, key)? {
         let at = expired.expires_at;
@@ -86,9 +82,10 @@ pub(super) fn keep(
         )?;
     }
     let expires_at = entry.now.saturating_add(settings.idempotency_retention_ms);
+    let verdict = verdict.map_err(|rejection| rejection.for_version(settings.version));
     let record = IdempotencyRecord {
         request_digest: *request_digest,
-        outcome: codec::encode(outcome),
+        outcome: encode_verdict(&verdict),
         index: entry.index,
         expires_at,
     };
@@ -97,7 +94,8 @@ pub(super) fn keep(
         Space::IdempotencyExpiry,
         keys::idempotency_expiry(expires_at, &actor.principal, key),
         Vec::new(),
-    )
+    )?;
+    Ok(verdict)
 }
 
 /// Purges records that expired at or after `from` and before `now`. Returns the time before which all
@@ -134,12 +132,12 @@ fn key_is_valid(key: &str) -> bool {
 
 /// Whether a result is stored for retries. A temporary rejection isn't, because a retry may succeed. Neither
 /// is the rejection of a reused key, which must not overwrite the first request's result.
-fn is_kept(outcome: &Outcome) -> bool {
-    match outcome {
-        Outcome::Refused(refusal) => {
-            !matches!(refusal.kind, RefusalKind::Unavailable | RefusalKind::Fenced)
-                && refusal.code != code::IDEMPOTENCY_KEY_REUSED
+fn is_kept(verdict: &Verdict) -> bool {
+    match verdict {
+        Ok(_) => true,
+        Err(rejection) => {
+            !matches!(rejection.kind(), RefusalKind::Unavailable | RefusalKind::Fenced)
+                && rejection.code() != code::IDEMPOTENCY_KEY_REUSED
         }
-        _ => true,
     }
 }

@@ -2,13 +2,14 @@
 
 use std::mem::discriminant;
 
-use super::work::{ApplyContext, Decided, found, refuse, shown};
+use super::work::{ApplyContext, Decided, found, reject, shown};
 use crate::command::{Actor, CancelJob, ReportJob, StartJob};
 use crate::ids::OrgId;
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{DeadLetter, JOBS_KEPT, Job, JobProgress, JobState, JobTask, LetterState};
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// Starts a verification or a backup.
@@ -24,8 +25,7 @@ pub(super) fn start(work: &mut ApplyContext<'_>, actor: &Actor, command: &StartJ
     let is_alike =
         |job: &Job| job.finished_at.is_none() && discriminant(&job.task) == discriminant(&task);
     if query::jobs(&work.rows, owner)?.iter().any(is_alike) {
-        let detail = "such a job is running already; wait for its end";
-        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+        return reject(Message::JobRunning);
     }
     add(work, actor, owner, task)?;
     Ok(Outcome::Done)
@@ -76,7 +76,7 @@ pub(super) fn finish_redrives(work: &mut ApplyContext<'_>, org: &OrgId) -> Decid
 /// Cancels a job. Dead letters that a redrive has not delivered return to the rejected state.
 pub(super) fn cancel(work: &mut ApplyContext<'_>, command: &CancelJob) -> Decided {
     let job = query::job(&work.rows, command.org_id.as_ref(), command.index)?;
-    let job = found(job, || format!("job that began at log index {}", command.index))?;
+    let job = found(job, || Message::JobNotFound { index: command.index })?;
     let progress = query::job_progress(&work.rows, &job)?;
     if progress.state != JobState::Running {
         return Ok(Outcome::Done);

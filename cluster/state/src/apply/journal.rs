@@ -10,20 +10,21 @@ use std::collections::BTreeMap;
 use super::documents::{Extension, OpenDocument};
 use super::staging;
 use super::version;
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::codec;
 use crate::command::{
     AppendChanges, DELIVERY_FROM, DIVERGENCE_FROM, DocumentBatch, EventBody, NewEvent, RowForm,
     SequencedEvent,
 };
-use crate::ids::{AppId, OrgId};
+use crate::ids::{AppId, Hash32, OrgId};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
     Arrival, EventRun, Formation, FormationStatus, JournalRow, Organization, Provenance, RunEvent,
     StoredChange, event_id,
 };
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// What one command adds to the journal.
@@ -98,13 +99,7 @@ fn append_document(
             SequencedEvent::Inline(event) => event,
             SequencedEvent::Staged { id, parts } => {
                 let bytes = staging::take(work, (org, &app_id, &document), &id, parts)?;
-                match staged_event(work, &bytes)? {
-                    Ok(event) => event,
-                    Err(reason) => {
-                        let detail = format!("what is staged as {id} is no event: {reason}");
-                        return refuse(RefusalKind::Invalid, code::INVALID_STAGED_BYTES, detail);
-                    }
-                }
+                staged_event(work, id, &bytes)?
             }
         };
         let kind = event.kind();
@@ -171,17 +166,15 @@ fn append_document(
 }
 
 /// Decodes a staged event. Its content isn't visible in the command, so its version is checked here.
-fn staged_event(work: &ApplyContext<'_>, bytes: &[u8]) -> Decided<Result<NewEvent, String>> {
-    let event = match codec::decode::<NewEvent>(bytes) {
-        Ok(event) => event,
-        Err(reason) => return Ok(Err(reason)),
+fn staged_event(work: &ApplyContext<'_>, id: Hash32, bytes: &[u8]) -> Decided<NewEvent> {
+    let Ok(event) = codec::decode_exact::<NewEvent>(bytes) else {
+        return reject(Message::StagedEventMalformed { id });
     };
     let (needed, version) = (event.minimum_version(), version::current(&work.rows)?);
     if needed > version {
-        let reason = format!("it needs cluster version {needed}, the cluster has {version}");
-        return Ok(Err(reason));
+        return reject(Message::StagedEventTooNew { id, needed, version });
     }
-    Ok(Ok(event))
+    Ok(event)
 }
 
 /// Counts a new document against the quota.
@@ -191,8 +184,7 @@ fn count_document(batch: &mut Batch, app: &AppId) -> Decided<()> {
         return Ok(());
     };
     if named.formation.documents >= max {
-        let detail = format!("the formation '{app}' may have {max} documents");
-        return refuse(RefusalKind::TooMany, code::DOCUMENT_QUOTA_EXCEEDED, detail);
+        return reject(Message::DocumentQuota { app: app.clone(), max });
     }
     named.formation.documents += 1;
     named.changed = true;
@@ -203,11 +195,9 @@ fn active_formation(work: &ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decide
     let formation = work.parent_formation(org, app)?;
     match formation.status {
         FormationStatus::Active => Ok(formation),
-        FormationStatus::Suspended => refuse(
-            RefusalKind::Conflict,
-            code::FORMATION_SUSPENDED,
-            format!("the formation '{org}/{app}' is suspended"),
-        ),
+        FormationStatus::Suspended => {
+            reject(Message::FormationSuspended { org: org.clone(), app: app.clone() })
+        }
     }
 }
 
@@ -224,12 +214,12 @@ fn write_row(work: &mut ApplyContext<'_>, org: &OrgId, batch: Batch) -> Decided 
     let bytes_max = organization.quotas.max_journal_bytes;
     let bytes = counters.journal_bytes.saturating_add(row.len() as u64);
     if bytes > bytes_max {
-        let detail = format!(
-            "the journal of '{org}' holds {} of {bytes_max} bytes, {} more don't fit",
-            counters.journal_bytes,
-            row.len()
-        );
-        return refuse(RefusalKind::Unavailable, code::JOURNAL_FULL, detail);
+        return reject(Message::JournalFull {
+            org: org.clone(),
+            used: counters.journal_bytes,
+            max: bytes_max,
+            needed: row.len(),
+        });
     }
     counters.journal_last = last;
     counters.journal_bytes = bytes;

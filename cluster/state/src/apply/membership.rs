@@ -1,13 +1,13 @@
 //! Recording membership changes. The consensus layer makes the change itself.
 
 use super::audit;
-use super::settings;
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::command::{Actor, MemberRecord, MembershipChange, RecordMembership};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, RemovedNode};
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// The audit entry's result. The change is made afterward, so it isn't known to have succeeded yet.
@@ -20,31 +20,31 @@ pub(super) fn record(
     command: RecordMembership,
 ) -> Decided {
     if !query::is_initialized(&work.rows)? {
-        return Ok(settings::not_initialized().into());
+        return reject(Message::NotInitialized);
     }
     let (action, target) = match command.change {
         MembershipChange::Add(member) => {
             check_not_removed(work, &member)?;
-            (AuditAction::AddMember, shown(&member))
+            (AuditAction::AddMember, describe(&member))
         }
         MembershipChange::Promote { node, replaces: None } => {
             (AuditAction::PromoteMember, format!("node/{node}"))
         }
         MembershipChange::Promote { node, replaces: Some(old) } => {
             retire(work, &old)?;
-            (AuditAction::PromoteMember, format!("node/{node} replaces {}", shown(&old)))
+            (AuditAction::PromoteMember, format!("node/{node} replaces {}", describe(&old)))
         }
         MembershipChange::Remove { member, forced } => {
             retire(work, &member)?;
             let target = match forced {
-                Some(reason) => format!("{}, forced: {reason}", shown(&member)),
-                None => shown(&member),
+                Some(reason) => format!("{}, forced: {reason}", describe(&member)),
+                None => describe(&member),
             };
             (AuditAction::RemoveMember, target)
         }
         MembershipChange::Update(member) => {
             check_not_removed(work, &member)?;
-            (AuditAction::UpdateMember, shown(&member))
+            (AuditAction::UpdateMember, describe(&member))
         }
         MembershipChange::Finish => (AuditAction::FinishMembership, "cluster".to_owned()),
         MembershipChange::Transfer { to } => {
@@ -59,22 +59,14 @@ pub(super) fn record(
     Ok(Outcome::Done)
 }
 
-fn shown(member: &MemberRecord) -> String {
+fn describe(member: &MemberRecord) -> String {
     format!("node/{} {} at {}", member.node, member.name, member.peer_address)
 }
 
 fn check_not_removed(work: &ApplyContext<'_>, member: &MemberRecord) -> Decided<()> {
     match query::removed_node(&work.rows, member.node)? {
         None => Ok(()),
-        Some(_) => refuse(
-            RefusalKind::Conflict,
-            code::NODE_REMOVED,
-            format!(
-                "node {} was removed and can't come back under its id; empty its data directory \
-                 and let it join as a new node: peat-gateway cluster join",
-                member.node
-            ),
-        ),
+        Some(_) => reject(Message::NodeRemoved { node: member.node }),
     }
 }
 

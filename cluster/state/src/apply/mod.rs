@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Each command is applied to its own overlay, which is dropped if the command is rejected. A handler can
-//! therefore reject at any point without leaving partial changes.
+//! therefore reject at any point without leaving partial changes. Handlers reject with a [`Message`], never
+//! with text; see [`crate::rejection`].
 
 mod access;
 mod audit;
@@ -48,11 +49,13 @@ pub use overlay::{Overlay, RowChange};
 
 use thiserror::Error;
 
+use self::idempotency::IdempotencyLookup;
 use self::work::{ApplyContext, Decided, Entry, attempt};
 use crate::codec;
 use crate::command::{Actor, Command, Envelope, FIRST_VERSION, Fence, Idempotency};
 use crate::outcome::{Outcome, RefusalKind};
 use crate::query;
+use crate::rejection::{Message, Verdict};
 use crate::space::ReadError;
 
 /// An entry's position in the log and the leader's timestamp for it.
@@ -75,6 +78,13 @@ pub struct Applied {
     pub index: u64,
     /// The changes that the node's workers should be notified of.
     pub effects: Effects,
+}
+
+/// The result of applying an entry, before the text of a rejection is rendered.
+struct Unrendered {
+    verdict: Verdict,
+    index: u64,
+    effects: Effects,
 }
 
 /// What changed, for notifying workers. The node runs the workers; `apply` never does.
@@ -123,8 +133,8 @@ pub enum ApplyError {
     Read(#[from] ReadError),
     /// The cluster was initialized with a version that this build no longer supports.
     #[error(
-        "could not apply log entry {index}: the cluster begins with version {version}, this build \
-         understands {} and later; use the build that ran before",
+        "could not apply log entry {index}: the cluster was initialized at version {version}, but \
+         this build supports only version {} and later; run the previous build",
         FIRST_VERSION
     )]
     TooOld {
@@ -135,7 +145,7 @@ pub enum ApplyError {
     },
     /// This build doesn't support the entry.
     #[error(
-        "could not understand log entry {index}: {reason}; a newer version of peat-gateway wrote it"
+        "could not decode log entry {index}: {reason}; a newer version of peat-gateway wrote it"
     )]
     Unknown {
         /// The log index of the entry at which the node stops.
@@ -155,10 +165,11 @@ pub fn apply(
     envelope: &[u8],
 ) -> Result<Applied, ApplyError> {
     let unknown = |reason| ApplyError::Unknown { index: position.index, reason };
-    let envelope: Envelope = codec::decode(envelope).map_err(unknown)?;
+    let envelope: Envelope =
+        codec::decode_exact(envelope).map_err(|error| unknown(error.to_string()))?;
     if envelope.version > crate::VERSION {
         return Err(unknown(format!(
-            "it has version {}, this build understands up to {}",
+            "it has version {}, but this build supports only up to version {}",
             envelope.version,
             crate::VERSION
         )));
@@ -172,10 +183,13 @@ pub fn apply(
     let now = clock::advance(overlay, position.time_ms)?;
     let entry = Entry { index: position.index, term: position.term, now };
     let Envelope { actor, idempotency, command, reason, .. } = envelope;
-    match command.fence() {
-        Some(fence) => leader_work(overlay, entry, &actor, fence, command),
-        None => request(overlay, entry, &actor, idempotency.as_ref(), command, reason),
-    }
+    let Unrendered { verdict, index, effects } = match command.fence() {
+        Some(fence) => leader_work(overlay, entry, &actor, fence, command)?,
+        None => request(overlay, entry, &actor, idempotency.as_ref(), command, reason)?,
+    };
+    // All rows are written by now, so the wording can't affect the replicated state.
+    let outcome = verdict.unwrap_or_else(|rejection| rejection.render().into());
+    Ok(Applied { outcome, index, effects })
 }
 
 /// Applies a leader-only command. It is fenced, and its result is not stored.
@@ -185,28 +199,28 @@ fn leader_work(
     actor: &Actor,
     fence: Fence,
     command: Command,
-) -> Result<Applied, ApplyError> {
-    let refused = match fence::check(overlay, &entry, fence, &command)? {
+) -> Result<Unrendered, ApplyError> {
+    let rejected = match fence::check(overlay, &entry, fence, &command)? {
         None => version::check(overlay, &command)?,
-        refused => refused,
+        rejected => rejected,
     };
-    let (outcome, effects) = match refused {
-        Some(refusal) => (refusal.into(), Effects::default()),
+    let (verdict, effects) = match rejected {
+        Some(message) => (Err(message.into()), Effects::default()),
         None => {
             let parts = staging::named_by(&command);
             let decided =
                 attempt(overlay, entry, &actor.principal, |work| decide(work, actor, command))?;
             // A command rejected as unavailable is proposed again unchanged, and still needs its
             // staged parts.
-            if let Outcome::Refused(refusal) = &decided.0
-                && refusal.kind != RefusalKind::Unavailable
+            if let Err(rejection) = &decided.0
+                && rejection.kind() != RefusalKind::Unavailable
             {
                 staging::forget(overlay, parts)?;
             }
             decided
         }
     };
-    Ok(Applied { outcome, index: entry.index, effects })
+    Ok(Unrendered { verdict, index: entry.index, effects })
 }
 
 /// Applies a client request, once per idempotency key and always together with its audit entry.
@@ -217,24 +231,24 @@ fn request(
     idempotency: Option<&Idempotency>,
     command: Command,
     reason: Option<String>,
-) -> Result<Applied, ApplyError> {
+) -> Result<Unrendered, ApplyError> {
     let known = idempotency::look_up(overlay, &entry, actor, idempotency)?;
-    if let idempotency::IdempotencyLookup::Answered { outcome, index } = known {
-        return Ok(Applied { outcome, index, effects: Effects::default() });
+    if let IdempotencyLookup::Replayed { verdict, index } = known {
+        return Ok(Unrendered { verdict, index, effects: Effects::default() });
     }
     let subject = audit::Subject::of(overlay, &command, reason)?;
-    let refused = match known {
-        idempotency::IdempotencyLookup::Refused(refusal) => Some(refusal),
-        _ if !query::is_initialized(overlay)? => Some(settings::not_initialized()),
+    let rejected = match known {
+        IdempotencyLookup::Rejected(message) => Some(message),
+        _ if !query::is_initialized(overlay)? => Some(Message::NotInitialized),
         _ => version::check(overlay, &command)?,
     };
-    let (outcome, effects) = match refused {
-        Some(refusal) => (refusal.into(), Effects::default()),
+    let (verdict, effects) = match rejected {
+        Some(message) => (Err(message.into()), Effects::default()),
         None => attempt(overlay, entry, &actor.principal, |work| decide(work, actor, command))?,
     };
-    audit::record_request(overlay, &entry, actor, subject, &outcome)?;
-    idempotency::keep(overlay, &entry, actor, idempotency, &outcome)?;
-    Ok(Applied { outcome, index: entry.index, effects })
+    audit::record_request(overlay, &entry, actor, subject, &verdict)?;
+    let verdict = idempotency::keep(overlay, &entry, actor, idempotency, verdict)?;
+    Ok(Unrendered { verdict, index: entry.index, effects })
 }
 
 fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decided {

@@ -3,13 +3,14 @@
 use super::cascade;
 use super::slots;
 use super::version;
-use super::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
+use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
 use crate::command::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
-use crate::ids::{DISPLAY_NAME_BYTES_MAX, OrgId};
+use crate::ids::{DISPLAY_NAME_BYTES_MAX, OrgId, check_name};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{Organization, OrganizationQuotas, OrganizationRow};
+use crate::rejection::Message;
 use crate::space::{ReadError, Reader, Space};
 
 /// The first cluster version in which organization IDs must be unique regardless of case.
@@ -18,23 +19,16 @@ const NAMES_FROM: u16 = 6;
 /// Creates an organization. A re-created organization continues its predecessor's sequences and audit chain.
 pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -> Decided {
     let CreateOrganization { org_id, display_name, quotas } = command;
-    if let Err(invalid) = OrgId::parse(org_id.as_str()) {
-        return refuse(RefusalKind::Invalid, code::INVALID_ORG_ID, invalid.0);
+    if let Err(error) = check_name(org_id.as_str()) {
+        return reject(Message::InvalidOrgId { error });
     }
     check_display_name(&display_name)?;
     if query::has_organization(&work.rows, &org_id)? {
-        return refuse(
-            RefusalKind::Conflict,
-            code::ALREADY_EXISTS,
-            format!("the organization '{org_id}' exists already"),
-        );
+        return reject(Message::OrganizationExists { org: org_id });
     }
     if version::current(&work.rows)? >= NAMES_FROM {
         if let Some(other) = spelt_otherwise(work, &org_id)? {
-            let detail = format!(
-                "the organization '{other}' exists already; ids that differ in case only would be taken for each other"
-            );
-            return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+            return reject(Message::OrganizationDiffersInCase { other });
         }
         let (name, id) = (keys::organization_name(&org_id), org_id.as_str().as_bytes().to_vec());
         work.rows.put(Space::OrganizationName, name, id)?;
@@ -126,7 +120,7 @@ fn spelt_otherwise(work: &ApplyContext<'_>, org: &OrgId) -> Result<Option<String
 
 fn existing(work: &ApplyContext<'_>, org: &OrgId) -> Decided<OrganizationRow> {
     let row = query::organization_row(&work.rows, org)?;
-    found(row, || format!("organization '{}'", shown(org.as_str())))
+    found(row, || Message::OrganizationNotFound { org: echo(org.as_str()) })
 }
 
 fn write(work: &mut ApplyContext<'_>, row: OrganizationRow) -> Decided {
@@ -140,9 +134,7 @@ fn check_display_name(name: &str) -> Decided<()> {
     if (1..=DISPLAY_NAME_BYTES_MAX).contains(&name.len()) {
         return Ok(());
     }
-    let detail =
-        format!("display_name must have 1 to {DISPLAY_NAME_BYTES_MAX} bytes, not {}", name.len());
-    refuse(RefusalKind::Invalid, code::INVALID_DISPLAY_NAME, detail)
+    reject(Message::DisplayNameLength { bytes: name.len() })
 }
 
 fn change_quotas(quotas: &mut OrganizationQuotas, changes: &QuotaChanges) {

@@ -1,12 +1,13 @@
 //! Records where mesh nodes were last seen, so that the next leader can dial them immediately.
 
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::command::{PEERS_PER_COMMAND_MAX, RememberPeers};
 use crate::ids::{AppId, OrgId};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX, PEERS_PER_FORMATION_MAX, Peer};
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// Length of an endpoint ID, in hex characters.
@@ -16,11 +17,7 @@ const PEER_ID_BYTES: usize = 64;
 pub(super) fn remember(work: &mut ApplyContext<'_>, command: RememberPeers) -> Decided {
     let RememberPeers { org_id, app_id, peers, .. } = command;
     if peers.len() > PEERS_PER_COMMAND_MAX {
-        return refuse(
-            RefusalKind::Invalid,
-            code::TOO_MANY_PEERS,
-            format!("a command may remember {PEERS_PER_COMMAND_MAX} peers, not {}", peers.len()),
-        );
+        return reject(Message::TooManyPeers { count: peers.len() });
     }
     work.parent_formation(&org_id, &app_id)?;
     let mut met_new = false;
@@ -69,9 +66,5 @@ fn check(peer: &Peer) -> Decided<()> {
     {
         return Ok(());
     }
-    let detail = format!(
-        "a peer must have an id of {PEER_ID_BYTES} lower-case hex characters and at most \
-         {PEER_ADDRESSES_MAX} addresses of 1 to {PEER_ADDRESS_BYTES_MAX} bytes"
-    );
-    refuse(RefusalKind::Invalid, code::INVALID_PEER, detail)
+    reject(Message::InvalidPeer { id_length: PEER_ID_BYTES })
 }

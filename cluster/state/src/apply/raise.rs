@@ -1,16 +1,17 @@
 //! Raises the cluster's version, and migrates the rows that the new version stores differently.
 
-use super::work::{ApplyContext, Decided};
+use super::work::{ApplyContext, Decided, reject};
 use super::{audit, documents, formation, settings, slots};
 use crate::command::{ACCESS_FROM, Actor, DELIVERY_FROM, RaiseVersion};
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, ClusterSettings};
+use crate::rejection::Message;
 
 /// Raises the version; never lowers it.
 pub(super) fn raise(work: &mut ApplyContext<'_>, actor: &Actor, command: &RaiseVersion) -> Decided {
     let Some(settings) = query::settings(&work.rows)? else {
-        return Ok(settings::not_initialized().into());
+        return reject(Message::NotInitialized);
     };
     if command.version <= settings.version {
         return Ok(Outcome::Done);

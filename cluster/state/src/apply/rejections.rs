@@ -1,21 +1,18 @@
 //! Writes the rejections that nodes collected to the audit log.
 
 use super::audit::{NewEntry, append};
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::command::{REFUSALS_PER_COMMAND_MAX, RecordRefusals};
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::AuditAction;
+use crate::rejection::Message;
 
 /// Writes one entry per rejection, to its organization's chain if the organization exists.
 pub(super) fn record(work: &mut ApplyContext<'_>, command: RecordRefusals) -> Decided {
     let count = command.refusals.len();
     if count > REFUSALS_PER_COMMAND_MAX {
-        return refuse(
-            RefusalKind::Invalid,
-            code::TOO_MANY_REFUSALS,
-            format!("a command may record {REFUSALS_PER_COMMAND_MAX} refusals, not {count}"),
-        );
+        return reject(Message::TooManyRejections { count });
     }
     for refusal in command.refusals {
         let chain = match refusal.org_id {

@@ -83,11 +83,13 @@ pub fn raised(number: u64) -> Option<u64> {
 /// # Errors
 /// The row can't be decoded as its key space's record type.
 pub fn raise(space: Space, value: &[u8], ends_tokens: bool) -> Result<Cow<'_, [u8]>, ReadError> {
-    let wrong = |reason: String| ReadError::Decode { space: space.name(), reason };
-    let next = |number| raised(number).ok_or_else(|| wrong("a sequence has no room".to_owned()));
+    let corrupt = |error: codec::DecodeError| query::corrupt(space, error);
+    let next = |number| {
+        raised(number).ok_or_else(|| query::corrupt(space, "a sequence number would overflow"))
+    };
     Ok(Cow::Owned(match space {
         Space::OrganizationCounters => {
-            let mut counters: OrganizationCounters = codec::decode(value).map_err(wrong)?;
+            let mut counters: OrganizationCounters = codec::decode_exact(value).map_err(corrupt)?;
             let last = next(counters.journal_last)?;
             if counters.journal_trimmed == counters.journal_last {
                 counters.journal_trimmed = last;
@@ -96,16 +98,16 @@ pub fn raise(space: Space, value: &[u8], ends_tokens: bool) -> Result<Cow<'_, [u
             codec::encode(&counters)
         }
         Space::Document => {
-            let mut document: Document = codec::decode(value).map_err(wrong)?;
+            let mut document: Document = codec::decode_exact(value).map_err(corrupt)?;
             document.document_sequence = next(document.document_sequence)?;
             codec::encode(&document)
         }
         Space::EnrollmentToken if ends_tokens => {
-            let token: EnrollmentToken = codec::decode(value).map_err(wrong)?;
+            let token: EnrollmentToken = codec::decode_exact(value).map_err(corrupt)?;
             codec::encode(&EnrollmentToken { revoked: true, ..token })
         }
         Space::ApiToken if ends_tokens => {
-            let mut token: ApiToken = codec::decode(value).map_err(wrong)?;
+            let mut token: ApiToken = codec::decode_exact(value).map_err(corrupt)?;
             (token.secret.until, token.previous) = (token.stamp.changed_at, None);
             codec::encode(&token)
         }

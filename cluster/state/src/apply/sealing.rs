@@ -3,16 +3,17 @@
 
 use super::audit;
 use super::settings;
-use super::work::{ApplyContext, Decided, found, refuse, shown};
+use super::work::{ApplyContext, Decided, echo, found, reject, shown};
 use crate::command::{
     Actor, BeginRewrap, ExportCredentials, REWRAP_LATE_WRITES_MS, REWRAP_ROWS_PER_SECOND,
     ReportKeys, RewrapSecrets, RewrappedRow,
 };
 use crate::hash::sha256;
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, ClusterKey, ClusterSettings, KeyRewrap, NodeKeys, SealedSecret};
+use crate::rejection::Message;
 use crate::space::{SEALED, Space};
 
 /// Maximum number of keys that a node can report. In practice it has only a few.
@@ -22,8 +23,7 @@ const KEYS_PER_NODE_MAX: usize = 16;
 pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportKeys) -> Decided {
     let ReportKeys { node, keys: names } = command;
     if names.len() > KEYS_PER_NODE_MAX {
-        let detail = format!("a node may name {KEYS_PER_NODE_MAX} keys, not {}", names.len());
-        return refuse(RefusalKind::Invalid, code::INVALID_SETTINGS, detail);
+        return reject(Message::TooManyKeys { max: KEYS_PER_NODE_MAX, count: names.len() });
     }
     let names = names.iter().map(|name| shown(name).to_owned()).collect();
     let record = NodeKeys { node, keys: names, reported_at: work.entry.now };
@@ -35,12 +35,10 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportKeys) -> Decide
 pub(super) fn begin(work: &mut ApplyContext<'_>, command: BeginRewrap) -> Decided {
     let BeginRewrap { key, key_check, rows_per_second, total } = command;
     if !REWRAP_ROWS_PER_SECOND.contains(&rows_per_second) {
-        let (least, most) = (REWRAP_ROWS_PER_SECOND.start(), REWRAP_ROWS_PER_SECOND.end());
-        let detail = format!("rows_per_second must be {least} to {most}, not {rows_per_second}");
-        return refuse(RefusalKind::Invalid, code::INVALID_SETTINGS, detail);
+        return reject(Message::RewrapRateOutOfRange { rate: rows_per_second });
     }
     let Some(settings) = query::settings(&work.rows)? else {
-        return Ok(settings::not_initialized().into());
+        return reject(Message::NotInitialized);
     };
     settings::write(work, &ClusterSettings { key_check, ..settings })?;
     let rewrap = KeyRewrap {
@@ -60,8 +58,9 @@ pub(super) fn begin(work: &mut ApplyContext<'_>, command: BeginRewrap) -> Decide
 /// Applies a credentials export, whose only effect is its audit entry.
 pub(super) fn export(work: &mut ApplyContext<'_>, command: &ExportCredentials) -> Decided {
     let ExportCredentials { org_id, app_id } = command;
-    found(query::formation(&work.rows, org_id, app_id)?, || {
-        format!("formation '{}/{}'", shown(org_id.as_str()), shown(app_id.as_str()))
+    found(query::formation(&work.rows, org_id, app_id)?, || Message::FormationNotFound {
+        org: echo(org_id.as_str()),
+        app: echo(app_id.as_str()),
     })?;
     Ok(Outcome::Done)
 }
@@ -75,8 +74,7 @@ pub(super) fn rewrap(
     let under_way = query::key_rewrap(&work.rows)?
         .filter(|rewrap| rewrap.index == command.rewrap && rewrap.finished_at.is_none());
     let Some(mut rewrap) = under_way else {
-        let detail = "another re-wrapping has begun since, or this one is finished";
-        return refuse(RefusalKind::Conflict, code::STALE_REWRAP, detail);
+        return reject(Message::StaleRewrap);
     };
     rewrap.looked_at += u64::from(command.looked_at);
     rewrap.found += command.rows.len() as u64;
@@ -115,8 +113,7 @@ fn end_pass(work: &mut ApplyContext<'_>, actor: &Actor, rewrap: &mut KeyRewrap) 
 /// replaced.
 fn replace(work: &mut ApplyContext<'_>, row: RewrappedRow) -> Decided<bool> {
     let Some(space) = Space::from_byte(row.space).filter(|space| SEALED.contains(space)) else {
-        let detail = format!("space {} holds no sealed secrets", row.space);
-        return refuse(RefusalKind::Invalid, code::INVALID_SETTINGS, detail);
+        return reject(Message::SpaceNotEncrypted { space: row.space });
     };
     let stored: Option<SealedSecret> = work.rows.record(space, &row.key)?;
     let Some(stored) = stored.filter(|stored| sha256([&stored.envelope[..]]) == row.before) else {

@@ -1,12 +1,13 @@
 //! Applies the commands that write the cluster's settings.
 
 use super::audit;
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::command::{Actor, IDEMPOTENCY_RETENTION_MS, InitializeCluster, UpdateSettings};
 use crate::keys;
-use crate::outcome::{Outcome, Refusal, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{AuditAction, ClusterKey, ClusterOrigin, ClusterSettings};
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// Writes the initial settings. Repeating it is a no-op.
@@ -27,19 +28,11 @@ pub(super) fn initialize(
 /// Validates and stores the settings that the command specifies; the others are unchanged.
 pub(super) fn update(work: &mut ApplyContext<'_>, command: &UpdateSettings) -> Decided {
     let Some(mut settings) = query::settings(&work.rows)? else {
-        return Ok(not_initialized().into());
+        return reject(Message::NotInitialized);
     };
     if let Some(retention_ms) = command.idempotency_retention_ms {
         if !IDEMPOTENCY_RETENTION_MS.contains(&retention_ms) {
-            return refuse(
-                RefusalKind::Invalid,
-                code::INVALID_SETTINGS,
-                format!(
-                    "idempotency_retention_ms must be {} to {}, not {retention_ms}",
-                    IDEMPOTENCY_RETENTION_MS.start(),
-                    IDEMPOTENCY_RETENTION_MS.end()
-                ),
-            );
+            return reject(Message::RetentionOutOfRange { retention_ms });
         }
         settings.idempotency_retention_ms = retention_ms;
     }
@@ -64,13 +57,4 @@ pub(super) fn write(work: &mut ApplyContext<'_>, settings: &ClusterSettings) -> 
     work.effects.configuration = true;
     work.effects.settings = true;
     Ok(work.rows.put_record(Space::Cluster, keys::cluster(ClusterKey::Settings), settings)?)
-}
-
-/// The rejection returned for every request until the cluster is initialized.
-pub(super) fn not_initialized() -> Refusal {
-    Refusal::new(
-        RefusalKind::Unavailable,
-        code::NOT_INITIALIZED,
-        "the cluster is not initialized yet; try again",
-    )
 }

@@ -1,16 +1,17 @@
 //! Sinks, their credentials and their start positions.
 
-use super::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
+use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
 use super::{cascade, cursors, sink_history, version};
 use crate::command::{CreateSink, DELIVERY_FROM, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 use crate::ids::{DOCUMENT_KEY_BYTES_MAX, NAME_BYTES_MAX, OrgId, SinkId};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
     Cursor, FILTER_ENTRIES_MAX, Halt, HaltCause, SINK_SETTINGS_BYTES_MAX, SINK_TEXT_BYTES_MAX,
     SealedSecret, Sink, SinkFilter, SinkKind,
 };
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// Creates an enabled sink with its cursor.
@@ -27,21 +28,19 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
         name,
         unwrap_value,
     } = command;
-    if let Err(invalid) = SinkId::parse(sink_id.as_str()) {
-        return refuse(RefusalKind::Invalid, code::INVALID_SINK_ID, invalid.0);
+    if SinkId::parse(sink_id.as_str()).is_err() {
+        return reject(Message::InvalidSinkId);
     }
     check_sink_type(&sink_type)?;
     check_filter(&filter)?;
     let organization = work.parent_organization(&org_id)?;
     if query::sink(&work.rows, &org_id, &sink_id)?.is_some() {
-        let detail = format!("the sink '{org_id}/{sink_id}' exists already");
-        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+        return reject(Message::SinkExists { org: org_id, sink: sink_id });
     }
     let mut counters = query::counters(&work.rows, &org_id)?;
     let max = organization.quotas.max_cdc_sinks;
     if counters.sinks >= max {
-        let detail = format!("the organization '{org_id}' may have {max} sinks");
-        return refuse(RefusalKind::TooMany, code::QUOTA_EXCEEDED, detail);
+        return reject(Message::SinkQuota { org: org_id, max });
     }
     counters.sinks += 1;
     work.rows.put_record(Space::OrganizationCounters, keys::organization(&org_id), &counters)?;
@@ -95,8 +94,7 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
     }
     if let Some(sink_type) = sink_type {
         if sink_type.name() != sink.sink_type.name() {
-            let detail = "a sink can't become one of another kind; create a new one";
-            return refuse(RefusalKind::Invalid, code::SINK_TYPE_IMMUTABLE, detail);
+            return reject(Message::SinkTypeImmutable);
         }
         check_sink_type(&sink_type)?;
         sink.sink_type = sink_type;
@@ -169,14 +167,13 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decid
 /// Returns a sink, or rejects the command.
 pub(super) fn existing(work: &ApplyContext<'_>, org: &OrgId, sink: &SinkId) -> Decided<Sink> {
     let record = query::sink(&work.rows, org, sink)?;
-    found(record, || format!("sink '{}/{}'", shown(org.as_str()), shown(sink.as_str())))
+    found(record, || Message::SinkNotFound { org: echo(org.as_str()), sink: echo(sink.as_str()) })
 }
 
 /// Sets a sink's name, which must be unique in its organization. An empty name removes the existing one.
 fn rename(work: &ApplyContext<'_>, sink: &mut Sink, name: String) -> Decided<()> {
     if name.len() > NAME_BYTES_MAX {
-        let detail = format!("a sink's name may have {NAME_BYTES_MAX} bytes, not {}", name.len());
-        return refuse(RefusalKind::Invalid, code::INVALID_DISPLAY_NAME, detail);
+        return reject(Message::SinkNameLength { bytes: name.len() });
     }
     let has_it = |other: &&Sink| {
         other.sink_id != sink.sink_id
@@ -185,9 +182,7 @@ fn rename(work: &ApplyContext<'_>, sink: &mut Sink, name: String) -> Decided<()>
     if let Some(other) =
         query::sinks(&work.rows, &sink.org_id, None, usize::MAX)?.iter().find(has_it)
     {
-        let detail =
-            format!("the sink {} is called '{name}' already; choose another name", other.sink_id);
-        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+        return reject(Message::SinkNameTaken { sink: other.sink_id.clone(), name });
     }
     sink.name = Some(name).filter(|name| !name.is_empty());
     Ok(())
@@ -215,8 +210,7 @@ fn write_credentials(
     let next = stored.map_or(1, |stored| stored.record_version.saturating_add(1));
     if credentials.record_version != next {
         let version = credentials.record_version;
-        let detail = format!("the credentials' next record version is {next}, not {version}");
-        return refuse(RefusalKind::Conflict, code::RECORD_VERSION_CONFLICT, detail);
+        return reject(Message::CredentialsVersion { next, version });
     }
     Ok(work.rows.put_record(Space::SinkCredentials, keys::sink(org, sink), &credentials)?)
 }
@@ -224,28 +218,33 @@ fn write_credentials(
 fn check_sink_type(kind: &SinkKind) -> Decided<()> {
     let fits = |text: &str| text.len() <= SINK_TEXT_BYTES_MAX;
     let begins = |url: &str, schemes: &[&str]| schemes.iter().any(|s| url.starts_with(s));
-    let wrong = match kind {
+    match kind {
         // The name becomes a directory, so it must not be able to escape the sink root.
-        SinkKind::File { name } => OrgId::parse(name).err().map(|_| {
-            format!("a file sink's name must have 1 to {NAME_BYTES_MAX} letters, digits, '_', '-'")
-        }),
-        SinkKind::Webhook { url } => (!fits(url) || !begins(url, &["https://", "http://"]))
-            .then(|| "a webhook's url must be an absolute http or https URL".to_owned()),
+        SinkKind::File { name } if OrgId::parse(name).is_err() => {
+            reject(Message::InvalidFileSinkName)
+        }
+        SinkKind::Webhook { url } if !fits(url) || !begins(url, &["https://", "http://"]) => {
+            reject(Message::InvalidWebhookUrl)
+        }
         SinkKind::Nats { url, .. }
             if !fits(url) || !(url.is_empty() || begins(url, &["nats://", "tls://"])) =>
         {
-            Some("a nats url must begin with nats:// or tls://, or be empty".to_owned())
+            reject(Message::InvalidNatsUrl)
         }
-        SinkKind::Nats { subject_prefix, .. } => (!fits(subject_prefix)
-            || !subject_prefix.split('.').all(is_subject_token))
-        .then(|| "a subject prefix must be tokens of [A-Za-z0-9_-] joined by dots".to_owned()),
-        SinkKind::Described { kind, settings, .. } => (!fits(kind)
-            || settings.len() > SINK_SETTINGS_BYTES_MAX)
-            .then(|| format!("a sink's settings may have {SINK_SETTINGS_BYTES_MAX} bytes")),
-    };
-    match wrong {
-        Some(detail) => refuse(RefusalKind::Invalid, code::INVALID_SINK_TYPE, detail),
-        None => Ok(()),
+        SinkKind::Nats { subject_prefix, .. }
+            if !fits(subject_prefix) || !subject_prefix.split('.').all(is_subject_token) =>
+        {
+            reject(Message::InvalidSubjectPrefix)
+        }
+        SinkKind::Described { kind, settings, .. }
+            if !fits(kind) || settings.len() > SINK_SETTINGS_BYTES_MAX =>
+        {
+            reject(Message::SinkSettingsSize)
+        }
+        SinkKind::File { .. }
+        | SinkKind::Webhook { .. }
+        | SinkKind::Nats { .. }
+        | SinkKind::Described { .. } => Ok(()),
     }
 }
 
@@ -259,8 +258,7 @@ fn check_filter(filter: &SinkFilter) -> Decided<()> {
     if prefixes.len() > FILTER_ENTRIES_MAX
         || !prefixes.iter().all(|prefix| fits(prefix, DOCUMENT_KEY_BYTES_MAX))
     {
-        let detail = format!("a filter may list {FILTER_ENTRIES_MAX} prefixes of keys, none empty");
-        return refuse(RefusalKind::Invalid, code::INVALID_FILTER, detail);
+        return reject(Message::InvalidFilterPrefixes);
     }
     if filter.app_ids.len() <= FILTER_ENTRIES_MAX
         && filter.collections.len() <= FILTER_ENTRIES_MAX
@@ -269,8 +267,5 @@ fn check_filter(filter: &SinkFilter) -> Decided<()> {
     {
         return Ok(());
     }
-    let detail = format!(
-        "a filter may list {FILTER_ENTRIES_MAX} formations and as many collections, none empty"
-    );
-    refuse(RefusalKind::Invalid, code::INVALID_FILTER, detail)
+    reject(Message::InvalidFilterEntries)
 }

@@ -2,7 +2,7 @@
 
 use super::overlay::Overlay;
 use super::version;
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::command::{
     Command, PART_BYTES_MAX, STAGED_BYTES_MAX, STAGED_PARTS_MAX, SavedForm, SequencedEvent,
     StagePart,
@@ -10,7 +10,8 @@ use crate::command::{
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
+use crate::rejection::Message;
 use crate::space::{ReadError, Reader, Space};
 
 /// The first cluster version in which a rejected command deletes its staged parts. In earlier
@@ -62,10 +63,7 @@ pub(super) fn stage(work: &mut ApplyContext<'_>, command: StagePart) -> Decided 
     let StagePart { org_id, app_id, document, id, part, bytes, .. } = command;
     check_document_key(&document)?;
     if part >= STAGED_PARTS_MAX || bytes.is_empty() || bytes.len() > PART_BYTES_MAX {
-        let detail = format!(
-            "a part must have 1 to {PART_BYTES_MAX} bytes and a number below {STAGED_PARTS_MAX}"
-        );
-        return refuse(RefusalKind::Invalid, code::INVALID_PART, detail);
+        return reject(Message::InvalidPart);
     }
     work.parent_formation(&org_id, &app_id)?;
     let key = keys::change_part(&org_id, &app_id, &document, &id, part);
@@ -81,26 +79,22 @@ pub(super) fn take(
     parts: u32,
 ) -> Decided<Vec<u8>> {
     if parts == 0 || parts > STAGED_PARTS_MAX {
-        let detail = format!("{parts} parts are named, there can be 1 to {STAGED_PARTS_MAX}");
-        return refuse(RefusalKind::Invalid, code::INVALID_STAGED_BYTES, detail);
+        return reject(Message::StagedPartCount { parts });
     }
     let mut joined = Vec::new();
     for part in 0..parts {
         let key = keys::change_part(org, app, document, id, part);
         let Some(bytes) = work.rows.get(Space::ChangePart, &key)? else {
-            let detail = format!("part {part} of {parts} of {id} isn't staged; stage it again");
-            return refuse(RefusalKind::Conflict, code::MISSING_PART, detail);
+            return reject(Message::MissingPart { id: *id, part, parts });
         };
         joined.extend_from_slice(&bytes);
         work.rows.delete(Space::ChangePart, key)?;
         if joined.len() > STAGED_BYTES_MAX {
-            let detail = format!("the parts of {id} have more than {STAGED_BYTES_MAX} bytes");
-            return refuse(RefusalKind::Invalid, code::INVALID_STAGED_BYTES, detail);
+            return reject(Message::StagedSize { id: *id });
         }
     }
     if sha256([&joined[..]]) != *id {
-        let detail = format!("the parts staged as {id} have another SHA-256");
-        return refuse(RefusalKind::Invalid, code::INVALID_STAGED_BYTES, detail);
+        return reject(Message::StagedHashMismatch { id: *id });
     }
     Ok(joined)
 }
@@ -109,6 +103,6 @@ pub(super) fn take(
 pub(super) fn check_document_key(document: &DocumentKey) -> Decided<()> {
     match DocumentKey::parse(document.as_str()) {
         Ok(_) => Ok(()),
-        Err(invalid) => refuse(RefusalKind::Invalid, code::INVALID_DOCUMENT_KEY, invalid.0),
+        Err(_) => reject(Message::DocumentKeyLength { bytes: document.as_str().len() }),
     }
 }

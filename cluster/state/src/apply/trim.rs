@@ -1,10 +1,11 @@
 //! Trimming the journal up to the slowest enabled sink.
 
-use super::work::{ApplyContext, Decided, refuse};
+use super::work::{ApplyContext, Decided, reject};
 use crate::command::TrimJournal;
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// Maximum number of rows that one command deletes.
@@ -23,11 +24,11 @@ pub(super) fn trim(work: &mut ApplyContext<'_>, command: &TrimJournal) -> Decide
         let acknowledged = query::cursor(&work.rows, org_id, &sink.sink_id)?
             .map_or(0, |c| c.needs_journal_after());
         if acknowledged < *through {
-            let detail = format!(
-                "the sink '{}' has acknowledged up to {acknowledged}, not {through}",
-                sink.sink_id
-            );
-            return refuse(RefusalKind::Conflict, code::JOURNAL_IN_USE, detail);
+            return reject(Message::JournalInUse {
+                sink: sink.sink_id,
+                acknowledged,
+                through: *through,
+            });
         }
     }
     let mut counters = query::counters(&work.rows, org_id)?;

@@ -2,8 +2,8 @@
 
 use super::overlay::Overlay;
 use crate::command::{Command, FIRST_VERSION};
-use crate::outcome::{Refusal, RefusalKind, code};
 use crate::query;
+use crate::rejection::Message;
 use crate::space::ReadError;
 
 /// Returns the cluster's version.
@@ -17,14 +17,11 @@ pub(super) fn current(overlay: &Overlay<'_>) -> Result<u16, ReadError> {
 pub(super) fn check(
     overlay: &Overlay<'_>,
     command: &Command,
-) -> Result<Option<Refusal>, ReadError> {
+) -> Result<Option<Message>, ReadError> {
     let needed = command.minimum_version();
     if needed <= FIRST_VERSION || command.sets_version() {
         return Ok(None);
     }
     let version = current(overlay)?;
-    Ok((needed > version).then(|| {
-        let detail = format!("this needs cluster version {needed}, the cluster has {version}");
-        Refusal::new(RefusalKind::Unavailable, code::VERSION_NOT_ENABLED, detail)
-    }))
+    Ok((needed > version).then_some(Message::VersionNotEnabled { needed, version }))
 }

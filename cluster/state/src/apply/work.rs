@@ -4,9 +4,10 @@ use super::overlay::Overlay;
 use super::{ApplyError, Effects, version};
 use crate::command::IDENTITY_FROM;
 use crate::ids::{AppId, OrgId};
-use crate::outcome::{Outcome, Refusal, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{Formation, LastChange, Organization};
+use crate::rejection::{Message, Verdict};
 use crate::space::ReadError;
 
 /// The entry's position, and the cluster's clock after advancing it for the entry.
@@ -35,7 +36,7 @@ pub(super) struct ApplyContext<'w> {
 /// Why applying a command stopped early.
 pub(super) enum Halt {
     /// The command is rejected; its changes are dropped.
-    Refused(Refusal),
+    Rejected(Message),
     /// The store failed; the node stops.
     Read(ReadError),
 }
@@ -50,8 +51,8 @@ impl From<ReadError> for Halt {
 pub(super) type Decided<T = Outcome> = Result<T, Halt>;
 
 /// Rejects the command.
-pub(super) fn refuse<T>(kind: RefusalKind, code: &str, detail: impl Into<String>) -> Decided<T> {
-    Err(Halt::Refused(Refusal::new(kind, code, detail)))
+pub(super) fn reject<T>(message: Message) -> Decided<T> {
+    Err(Halt::Rejected(message))
 }
 
 /// Runs a handler on its own overlay, and keeps the changes only if the command isn't rejected.
@@ -60,7 +61,7 @@ pub(super) fn attempt(
     entry: Entry,
     principal: &str,
     decide: impl FnOnce(&mut ApplyContext<'_>) -> Decided,
-) -> Result<(Outcome, Effects), ApplyError> {
+) -> Result<(Verdict, Effects), ApplyError> {
     let mut work =
         ApplyContext { rows: Overlay::new(overlay), entry, effects: Effects::default(), principal };
     match decide(&mut work) {
@@ -68,9 +69,9 @@ pub(super) fn attempt(
             let effects = work.effects;
             let changed = work.rows.into_changed();
             overlay.absorb(changed);
-            Ok((outcome, effects))
+            Ok((Ok(outcome), effects))
         }
-        Err(Halt::Refused(refusal)) => Ok((refusal.into(), Effects::default())),
+        Err(Halt::Rejected(message)) => Ok((Err(message.into()), Effects::default())),
         Err(Halt::Read(error)) => Err(error.into()),
     }
 }
@@ -86,54 +87,45 @@ impl ApplyContext<'_> {
 
     /// Returns the organization that contains a command's target.
     pub(super) fn parent_organization(&self, org: &OrgId) -> Decided<Organization> {
-        match query::organization(&self.rows, org)? {
-            Some(organization) => Ok(organization),
-            None => refuse(
-                RefusalKind::NotFound,
-                code::ORGANIZATION_NOT_FOUND,
-                format!("there is no organization '{}'", shown(org.as_str())),
-            ),
-        }
+        found(query::organization(&self.rows, org)?, || Message::ParentOrganizationNotFound {
+            org: echo(org.as_str()),
+        })
     }
 
     /// Returns the formation that contains a command's target.
     pub(super) fn parent_formation(&self, org: &OrgId, app: &AppId) -> Decided<Formation> {
-        match query::formation(&self.rows, org, app)? {
-            Some(formation) => Ok(formation),
-            None => refuse(
-                RefusalKind::NotFound,
-                code::FORMATION_NOT_FOUND,
-                format!("there is no formation '{}/{}'", shown(org.as_str()), shown(app.as_str())),
-            ),
-        }
+        found(query::formation(&self.rows, org, app)?, || Message::ParentFormationNotFound {
+            org: echo(org.as_str()),
+            app: echo(app.as_str()),
+        })
     }
 }
 
 /// Rejects a command whose target doesn't exist.
-pub(super) fn found<T>(record: Option<T>, what: impl FnOnce() -> String) -> Decided<T> {
-    match record {
-        Some(record) => Ok(record),
-        None => refuse(RefusalKind::NotFound, code::NOT_FOUND, format!("there is no {}", what())),
-    }
+pub(super) fn found<T>(record: Option<T>, message: impl FnOnce() -> Message) -> Decided<T> {
+    record.ok_or_else(|| Halt::Rejected(message()))
 }
 
 /// Rejects a command whose `If-Match` doesn't match the revision.
 pub(super) fn check_revision(expected: Option<u64>, revision: u64) -> Decided<()> {
     match expected {
-        Some(expected) if expected != revision => refuse(
-            RefusalKind::PreconditionFailed,
-            code::PRECONDITION_FAILED,
-            format!("the revision is {revision}, not {expected}; read it again"),
-        ),
+        Some(expected) if expected != revision => {
+            reject(Message::RevisionMismatch { expected, revision })
+        }
         _ => Ok(()),
     }
 }
 
-/// Maximum number of bytes of a command's string that are echoed in an error detail or in the audit log.
+/// Maximum number of bytes of a command's string that are echoed in a rejection or in the audit log.
 const SHOWN_BYTES_MAX: usize = 1024;
 
 /// Truncates a string of arbitrary length so that it can be echoed.
 pub(super) fn shown(text: &str) -> &str {
     let end = text.floor_char_boundary(SHOWN_BYTES_MAX.min(text.len()));
     text.get(..end).unwrap_or_default()
+}
+
+/// Copies an unvalidated string from a command into a [`Message`], truncating it if necessary.
+pub(super) fn echo(text: &str) -> String {
+    shown(text).to_owned()
 }

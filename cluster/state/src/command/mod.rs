@@ -65,8 +65,8 @@ pub use settings::{
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
-    ACCESS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION, IDENTITY_FROM, PEAT_NODE_FROM,
-    RELEASE_FROM,
+    ACCESS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION, IDENTITY_FROM, MESSAGE_IDS_FROM,
+    PEAT_NODE_FROM, RELEASE_FROM,
 };
 
 use crate::ids::Hash32;

@@ -15,7 +15,8 @@
 //!               details of audit entries, audited reads, checkpoints, forwarding, jobs, senders of changes,
 //!               response headers of dead letters
 //!   version 8   diverged documents, the sending device in events, shared keys, devices without certificates,
-//!               unwrapping of peat-node's content
+//!               unwrapping of peat-node's content, message IDs instead of rejection texts in idempotency
+//!               records
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -60,6 +61,9 @@ pub const DIVERGENCE_FROM: u16 = 8;
 /// The first cluster version with shared keys, records of uncertified devices, and sinks that unwrap
 /// peat-node's content.
 pub const PEAT_NODE_FROM: u16 = 8;
+/// The first cluster version in which idempotency records store a rejection's message ID and parameters
+/// instead of its text.
+pub const MESSAGE_IDS_FROM: u16 = 8;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{damaged, decode, formations, node_of_key, record, records, revocation, scan_records};
+use super::{corrupt, decode, formations, node_of_key, record, records, revocation, scan_records};
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use crate::keys;
 use crate::record::{Arrival, ChangeRow, Document, DocumentSummary, StoredChange};
@@ -70,7 +70,7 @@ pub fn scan_documents(
         key.is_some_and(|key| key.as_str().starts_with(prefix) && visit(key, record))
     })?;
     if bad_key {
-        return Err(damaged(Space::Document, "the key is no document's key"));
+        return Err(corrupt(Space::Document, "the key is not a valid document key"));
     }
     Ok(())
 }
@@ -129,7 +129,7 @@ pub fn documents_changed_after(
             true
         })?;
         if bad_key {
-            return Err(damaged(Space::Document, "the key is no document's key"));
+            return Err(corrupt(Space::Document, "the key is not a valid document key"));
         }
     }
     Ok(found)

@@ -1,6 +1,6 @@
 //! Reads of certificates, revocations, enrollment tokens and requests.
 
-use super::{damaged, record, records};
+use super::{corrupt, record, records};
 use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey, TokenId};
 use crate::keys;
 use crate::record::{
@@ -95,7 +95,7 @@ pub fn node_of_key(
     match reader.get(space, &keys::subject(org, app, subject))? {
         Some(node) => match String::from_utf8(node) {
             Ok(node) => Ok(Some(MeshNodeId::from_trusted(node))),
-            Err(error) => Err(damaged(space, error.to_string())),
+            Err(error) => Err(corrupt(space, error)),
         },
         None => Ok(None),
     }
@@ -122,7 +122,7 @@ pub fn revoked_key(
     let Some(key) = reader.get(space, &keys::certificate(org, app, node))? else { return Ok(None) };
     match key.try_into() {
         Ok(key) => Ok(Some(PublicKey(key))),
-        Err(_) => Err(damaged(space, "a key has 32 bytes")),
+        Err(_) => Err(corrupt(space, "a public key must be 32 bytes long")),
     }
 }
 

@@ -18,14 +18,14 @@ pub fn removed_nodes(reader: &dyn Reader) -> Result<Vec<RemovedNode>, ReadError>
     let mut found = Vec::new();
     let mut fault = None;
     reader.scan(Space::RemovedNode, &start, &end, false, &mut |_, value| {
-        match codec::decode(value) {
+        match codec::decode_exact(value) {
             Ok(node) => found.push(node),
             Err(reason) => fault = Some(reason),
         }
         fault.is_none()
     })?;
     match fault {
-        Some(reason) => Err(ReadError::Decode { space: Space::RemovedNode.name(), reason }),
+        Some(reason) => Err(super::corrupt(Space::RemovedNode, reason)),
         None => Ok(found),
     }
 }

@@ -131,9 +131,10 @@ fn decode<T>(space: Space, bytes: &[u8]) -> Result<T, ReadError>
 where
     T: for<'b> Decode<'b, ()>,
 {
-    codec::decode(bytes).map_err(|reason| damaged(space, reason))
+    codec::decode_exact(bytes).map_err(|reason| corrupt(space, reason))
 }
 
-fn damaged(space: Space, reason: impl Into<String>) -> ReadError {
-    ReadError::Decode { space: space.name(), reason: reason.into() }
+/// Returns the error for a row that can't be decoded.
+pub(crate) fn corrupt(space: Space, reason: impl ToString) -> ReadError {
+    ReadError::Decode { space: space.name(), reason: reason.to_string() }
 }

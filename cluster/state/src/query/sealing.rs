@@ -50,9 +50,9 @@ pub fn scan_sealed(
         }
         let mut failed = None;
         reader.scan(space, &range.0, &range.1, false, &mut |key, value| {
-            match codec::decode(value) {
+            match codec::decode_exact(value) {
                 Ok(secret) => go_on = visit(SealedRow { space, key: key.to_vec(), secret }),
-                Err(reason) => failed = Some(super::damaged(space, reason)),
+                Err(reason) => failed = Some(super::corrupt(space, reason)),
             }
             go_on && failed.is_none()
         })?;

@@ -43,6 +43,7 @@ impl GuardedAct {
     }
 }
 
+// This text is stored in audit entries, so changing it requires a new cluster version.
 impl std::fmt::Display for GuardedAct {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {

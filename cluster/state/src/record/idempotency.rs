@@ -10,7 +10,8 @@ pub struct IdempotencyRecord {
     /// SHA-256 of the request; another request under the same key is a conflict.
     #[n(0)]
     pub request_digest: Hash32,
-    /// The encoded [`crate::Outcome`].
+    /// The encoded [`crate::Outcome`]. Since cluster version 8, a rejection has an empty `detail`, followed by
+    /// its message; see [`crate::rejection::Rejection`].
     #[cbor(n(1), with = "minicbor::bytes")]
     pub outcome: Vec<u8>,
     /// The log index at which the request was first applied.

@@ -71,7 +71,8 @@ pub use membership::RemovedNode;
 pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, OrganizationRow};
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
 pub use role::{
-    BINDINGS_MAX, Grant, Grantee, PERSON_NAME_BYTES_MAX, Role, RoleBinding, Stamp, is_plain_name,
+    BINDINGS_MAX, Grant, GrantError, Grantee, PERSON_NAME_BYTES_MAX, Role, RoleBinding, Stamp,
+    is_plain_name,
 };
 pub use rule::{
     AdmissionRule, Allowance, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,

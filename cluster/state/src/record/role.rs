@@ -2,6 +2,7 @@
 //! and aren't stored.
 
 use minicbor::{Decode, Encode};
+use thiserror::Error;
 
 use crate::codec;
 use crate::hash::sha256;
@@ -37,19 +38,19 @@ macro_rules! roles {
 }
 
 roles! {
-    PlatformAdmin = 0, "platform-admin", "Does everything, in all organisations.";
+    PlatformAdmin = 0, "platform-admin", "Has all permissions in all organizations.";
     PlatformAuditor = 1, "platform-auditor", "Reads all settings and audit logs, but no documents.";
-    Monitor = 2, "monitor", "Reads metrics and the state of the nodes.";
+    Monitor = 2, "monitor", "Reads metrics and node status.";
     BackupOperator = 3, "backup-operator", "Saves snapshots.";
-    KeyOfficer = 4, "key-officer", "Rotates the keys that seal secrets.";
-    NodeOperator = 5, "node-operator", "Adds and removes nodes, and finishes upgrades.";
-    OrgAdmin = 6, "org-admin", "Runs an organisation, and decides who has access.";
-    OrgOperator = 7, "org-operator", "Runs formations, devices and sinks.";
-    Integrator = 8, "integrator", "Sets up sinks, also to servers in the gateway's own network.";
-    EnrollmentOfficer = 9, "enrollment-officer", "Lets devices in and revokes their certificates.";
-    OrgAuditor = 10, "org-auditor", "Reads an organisation's settings and audit log, but no documents.";
+    KeyOfficer = 4, "key-officer", "Rotates the keys that encrypt secrets.";
+    NodeOperator = 5, "node-operator", "Adds and removes nodes, and finalizes upgrades.";
+    OrgAdmin = 6, "org-admin", "Manages an organization and controls access to it.";
+    OrgOperator = 7, "org-operator", "Manages formations, devices and sinks.";
+    Integrator = 8, "integrator", "Configures sinks, including to servers on the gateway's internal network.";
+    EnrollmentOfficer = 9, "enrollment-officer", "Enrolls devices and revokes their certificates.";
+    OrgAuditor = 10, "org-auditor", "Reads an organization's settings and audit log, but no documents.";
     DocumentReader = 11, "document-reader", "Reads documents and their changes.";
-    OrgViewer = 12, "org-viewer", "Sees formations, devices and sinks, but no documents.";
+    OrgViewer = 12, "org-viewer", "Views formations, devices and sinks, but no documents.";
 }
 
 impl Role {
@@ -77,32 +78,45 @@ pub struct Grant {
     pub app_id: Option<AppId>,
 }
 
+/// The reason why a role can't be granted. Stored as a parameter of rejections.
+#[derive(Clone, Copy, Debug, Error, PartialEq, Eq, Encode, Decode)]
+pub enum GrantError {
+    /// A platform role is scoped to an organization or a formation.
+    #[error("{} is a platform role; omit the organization and formation", .0.name())]
+    #[n(0)]
+    PlatformRoleWithScope(#[n(0)] Role),
+    /// An organization role has no organization.
+    #[error("{} is an organization role; specify the organization", .0.name())]
+    #[n(1)]
+    MissingOrganization(#[n(0)] Role),
+    /// The grantee's provider belongs to an organization, and the role is scoped elsewhere.
+    #[error("users from an organization's provider can have roles only in that organization")]
+    #[n(2)]
+    ForeignProvider,
+    /// The name fails [`is_plain_name`].
+    #[error("the name must be 1 to {PERSON_NAME_BYTES_MAX} bytes long, without control characters")]
+    #[n(3)]
+    InvalidName,
+}
+
 impl Grant {
     /// Checks that the role can be granted in this scope to a user or group of `provider`, or to an API
     /// token if there is no provider.
     ///
     /// # Errors
     /// Returns the reason why the grant is invalid.
-    pub fn check(&self, provider: Option<&ScopedId>, name: &str) -> Result<(), String> {
-        let role = self.role.name();
+    pub fn validate(&self, provider: Option<&ScopedId>, name: &str) -> Result<(), GrantError> {
         if self.role.is_of_platform() && (self.org_id.is_some() || self.app_id.is_some()) {
-            return Err(format!(
-                "{role} is a role of the whole platform: name no organization and no formation"
-            ));
+            return Err(GrantError::PlatformRoleWithScope(self.role));
         }
         if !self.role.is_of_platform() && self.org_id.is_none() {
-            return Err(format!("{role} is a role within an organization: name the organization"));
+            return Err(GrantError::MissingOrganization(self.role));
         }
         if provider.is_some_and(|provider| provider.org.is_some() && provider.org != self.org_id) {
-            return Err(
-                "people of an organization's provider can have roles in that organization only"
-                    .to_owned(),
-            );
+            return Err(GrantError::ForeignProvider);
         }
         if !is_plain_name(name) {
-            return Err(format!(
-                "the name must have 1 to {PERSON_NAME_BYTES_MAX} bytes and no control characters"
-            ));
+            return Err(GrantError::InvalidName);
         }
         Ok(())
     }
@@ -113,6 +127,7 @@ pub fn is_plain_name(name: &str) -> bool {
     (1..=PERSON_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
 }
 
+// This text is stored in audit entries, so changing it requires a new cluster version.
 impl std::fmt::Display for Grant {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.role.name())?;
@@ -159,6 +174,7 @@ impl Grantee {
     }
 }
 
+// This text is stored in audit entries, so changing it requires a new cluster version.
 impl std::fmt::Display for Grantee {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let kind = if self.is_group { "group " } else { "" };

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use fastrand::Rng;
 use peat_gateway_state::apply::ApplyError;
 use peat_gateway_state::{Command, Envelope, VERSION, codec};
 
 use crate::samples;
 use crate::support::Cluster;
 use crate::support::make;
-use crate::support::random::Random;
 
 /// How long each random test may run.
 const TIME_MAX: Duration = Duration::from_secs(2);
@@ -20,15 +20,23 @@ fn now() -> Instant {
     Instant::now()
 }
 
+/// Returns a generator with a fresh seed, and prints the seed for the output of a failed test.
+#[expect(clippy::print_stdout, reason = "the seed must be in a failing test's output")]
+fn seeded_rng(test: &str) -> Rng {
+    let seed = fastrand::u64(..);
+    println!("{test}: seed {seed:#x}");
+    Rng::with_seed(seed)
+}
+
 #[test]
 fn random_bytes_never_panic() {
-    let mut random = Random::printed("random_bytes_never_panic");
+    let mut rng = seeded_rng("random_bytes_never_panic");
     let end = now() + TIME_MAX;
     while now() < end {
         let mut cluster = Cluster::with_acme();
         for _ in 0..ENTRIES_PER_STATE {
-            let length = random.below(64);
-            let bytes = (0..length).map(|_| random.byte()).collect();
+            let length = rng.usize(..64);
+            let bytes = (0..length).map(|_| rng.u8(..)).collect();
             let _understood = cluster.apply_bytes(bytes);
         }
     }
@@ -36,22 +44,22 @@ fn random_bytes_never_panic() {
 
 #[test]
 fn mutated_envelopes_never_panic_and_keep_the_state_hash_correct() {
-    let mut random = Random::printed("mutated_envelopes_never_panic");
+    let mut rng = seeded_rng("mutated_envelopes_never_panic");
     let end = now() + TIME_MAX;
     let mut decided = 0;
     while now() < end {
         let mut cluster = Cluster::with_acme();
         let commands = samples::commands(cluster.fence());
         for _ in 0..ENTRIES_PER_STATE {
-            let (_, command) = &commands[random.below(commands.len())];
+            let (_, command) = &commands[rng.usize(..commands.len())];
             let mut bytes = codec::encode(&Envelope::new(make::actor("admin"), command.clone()));
-            for _ in 0..random.below(4) {
-                let place = random.below(bytes.len());
-                match random.below(4) {
-                    0 => bytes[place] = random.byte(),
-                    1 => bytes[place] ^= 1 << random.below(8),
+            for _ in 0..rng.usize(..4) {
+                let place = rng.usize(..bytes.len());
+                match rng.usize(..4) {
+                    0 => bytes[place] = rng.u8(..),
+                    1 => bytes[place] ^= 1 << rng.usize(..8),
                     2 => bytes.truncate(place),
-                    _ => bytes.insert(place, random.byte()),
+                    _ => bytes.insert(place, rng.u8(..)),
                 }
                 if bytes.is_empty() {
                     break;
@@ -94,5 +102,5 @@ fn fields_that_a_newer_build_appends_are_skipped() {
     assert_eq!(bytes[0], 0x86);
     bytes[0] = 0x87;
     bytes.extend_from_slice(&[0x82, 0x01, 0x61, b'x']);
-    assert_eq!(codec::decode(&bytes), Ok(quotas));
+    assert_eq!(codec::decode_exact(&bytes).ok(), Some(quotas));
 }

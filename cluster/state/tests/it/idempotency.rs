@@ -1,9 +1,10 @@
 //! Retries: the same key returns the same result and takes effect once.
 
-use peat_gateway_state::command::Idempotency;
+use peat_gateway_state::command::{Idempotency, RaiseVersion};
 use peat_gateway_state::query;
+use peat_gateway_state::rejection::{Message, Rejection};
 use peat_gateway_state::space::Space;
-use peat_gateway_state::{Applied, Command, Envelope, Outcome};
+use peat_gateway_state::{Applied, Command, Envelope, Outcome, Refusal, RefusalKind, codec};
 
 use crate::support::Cluster;
 use crate::support::make;
@@ -50,6 +51,65 @@ fn rejection_is_stored_too() {
     cluster.done(make::create_organization("acme"));
     let again = send(&mut cluster, "admin", "k", "body", rename());
     assert_eq!((code(&again), again.index), ("not_found", first.index));
+}
+
+const FROZEN_TEXT: &str = "the organization 'acme' exists already";
+const CURRENT_TEXT: &str = "organization 'acme' already exists";
+
+/// Sends a request that is rejected in a cluster that already has the organization `acme`.
+fn create_acme(cluster: &mut Cluster, key: &str) -> Applied {
+    send(cluster, "admin", key, "body", make::create_organization("acme"))
+}
+
+fn already_exists(detail: &str) -> Outcome {
+    Refusal::new(RefusalKind::Conflict, "already_exists", detail).into()
+}
+
+fn stored_outcome(cluster: &Cluster, key: &str) -> Vec<u8> {
+    let record = query::idempotency_record(&cluster.rows, "admin", key);
+    record.expect("the rows are readable").expect("the result is stored").outcome
+}
+
+#[test]
+fn cluster_before_version_8_stores_the_frozen_text() {
+    for version in 4..=7 {
+        let mut cluster = Cluster::with_acme_at(version);
+        create_acme(&mut cluster, "k");
+        assert_eq!(stored_outcome(&cluster, "k"), codec::encode(&already_exists(FROZEN_TEXT)));
+    }
+}
+
+#[test]
+fn version_8_stores_the_message_and_no_text() {
+    let mut cluster = Cluster::with_acme_at(8);
+    assert_eq!(create_acme(&mut cluster, "k").outcome, already_exists(CURRENT_TEXT));
+    let stored = stored_outcome(&cluster, "k");
+    let rejection = Rejection::from(Message::OrganizationExists { org: make::org("acme") });
+    // The prefix is the variant `Outcome::Refused` with one field.
+    assert_eq!(stored, [vec![0x82, 6, 0x81], codec::encode(&rejection)].concat());
+    assert!(!stored.contains(&b' '), "{stored:?}");
+    assert_eq!(codec::decode_exact::<Outcome>(&stored).unwrap(), already_exists(""));
+}
+
+#[test]
+fn retry_gets_the_same_rejection_as_the_first_attempt() {
+    for (version, text) in [(7, FROZEN_TEXT), (8, CURRENT_TEXT)] {
+        let mut cluster = Cluster::with_acme_at(version);
+        let first = create_acme(&mut cluster, "k");
+        assert_eq!(first.outcome, already_exists(text));
+        cluster.done(make::delete_organization("acme"));
+        assert_eq!(create_acme(&mut cluster, "k"), first);
+    }
+}
+
+#[test]
+fn rejection_stored_under_version_7_is_replayed_after_the_upgrade() {
+    let mut cluster = Cluster::with_acme_at(7);
+    let first = create_acme(&mut cluster, "old");
+    cluster.done(Command::RaiseVersion(RaiseVersion { fence: cluster.fence(), version: 8 }));
+    assert_eq!(create_acme(&mut cluster, "old"), first);
+    assert_eq!(stored_outcome(&cluster, "old"), codec::encode(&already_exists(FROZEN_TEXT)));
+    assert_eq!(create_acme(&mut cluster, "new").outcome, already_exists(CURRENT_TEXT));
 }
 
 #[test]

@@ -93,7 +93,8 @@ fn verification_detects_every_kind_of_corruption() {
         cluster.refused(make::rename_organization("ghost", "x"));
     }
     let key = |number| (Space::Audit, keys::audit(None, number));
-    let entry = |number| -> AuditEntry { codec::decode(&cluster.rows.0[&key(number)]).unwrap() };
+    let entry =
+        |number| -> AuditEntry { codec::decode_exact(&cluster.rows.0[&key(number)]).unwrap() };
     let verdict = |rows: &Rows| query::verify_audit(rows, None).unwrap();
     let broken = |number, fault| AuditVerdict::Broken { number, fault };
 

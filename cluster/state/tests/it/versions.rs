@@ -127,7 +127,10 @@ fn command_newer_than_the_cluster_is_rejected_until_the_version_is_raised() {
         (refusal.code.as_str(), refusal.kind),
         (code::VERSION_NOT_ENABLED, RefusalKind::Unavailable)
     );
-    assert!(refusal.detail.contains("needs cluster version 5, the cluster has 4"), "{refusal:?}");
+    assert!(
+        refusal.detail.contains("needs cluster version 5, but the cluster is at version 4"),
+        "{refusal:?}"
+    );
     assert_eq!(cluster.rows, before);
 
     cluster.done(raise(&cluster, 5));

@@ -1,12 +1,13 @@
 //! Creating, rotating and deleting API tokens.
 
 use super::{rows, sessions};
-use crate::apply::work::{ApplyContext, Decided, check_revision, refuse};
+use crate::apply::work::{ApplyContext, Decided, check_revision, reject};
 use crate::command::{Actor, CreateApiToken, RotateApiToken};
 use crate::ids::ScopedId;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{API_TOKENS_MAX, ApiToken, TimedHash};
+use crate::rejection::Message;
 
 pub(super) fn create(
     work: &mut ApplyContext<'_>,
@@ -21,10 +22,7 @@ pub(super) fn create(
         .iter()
         .any(|other| other.name == name)
     {
-        let detail = format!(
-            "there is an API token '{name}' already; rotate that token, or choose another name"
-        );
-        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+        return reject(Message::ApiTokenNameTaken { name });
     }
     let secret =
         TimedHash { hash: secret_hash, until: work.entry.now.saturating_add(valid_for_ms) };

@@ -2,11 +2,12 @@
 //! use an approval twice.
 
 use super::rows;
-use crate::apply::work::{ApplyContext, Decided, found, refuse};
+use crate::apply::work::{ApplyContext, Decided, found, reject};
 use crate::command::{Actor, Command};
 use crate::ids::{OrgId, ScopedId};
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::record::{APPROVALS_MAX, Approval, GuardedAct, REASON_BYTES_MAX};
+use crate::rejection::Message;
 use crate::space::Space;
 use crate::{keys, query};
 
@@ -43,11 +44,7 @@ fn spend(work: &mut ApplyContext<'_>, actor: &Actor, org: &OrgId, act: &GuardedA
                 && work.entry.now < approval.expires_at()
         });
     let Some(approval) = fitting else {
-        let detail = format!(
-            "{act} takes two people in '{org}': ask for approval (peat-gateway approval request), have another \
-             person approve, then do this again"
-        );
-        return refuse(RefusalKind::Conflict, code::APPROVAL_REQUIRED, detail);
+        return reject(Message::ApprovalRequired { org: org.clone(), action: act.clone() });
     };
     rows::delete::<Approval>(work, &approval.id).map(drop)
 }
@@ -75,8 +72,7 @@ pub(super) fn request(
     reason: String,
 ) -> Decided {
     if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX {
-        let detail = format!("give the second person a reason of 1 to {REASON_BYTES_MAX} bytes");
-        return refuse(RefusalKind::Invalid, code::INVALID_REASON, detail);
+        return reject(Message::ApprovalReasonLength);
     }
     if let (Some(org), Some(app)) = (&id.org, act.formation()) {
         work.parent_formation(org, app)?;
@@ -94,10 +90,9 @@ pub(super) fn request(
 pub(super) fn approve(work: &mut ApplyContext<'_>, actor: &Actor, id: &ScopedId) -> Decided {
     let open = query::scoped::<Approval>(&work.rows, id)?
         .filter(|approval| work.entry.now < approval.expires_at());
-    let mut approval = found(open, || format!("open approval '{}'", id.id))?;
+    let mut approval = found(open, || Message::OpenApprovalNotFound { id: id.id.clone() })?;
     if without_provider(&approval.requested_by) == without_provider(&actor.principal) {
-        let detail = "you asked for this approval, so another person must give it";
-        return refuse(RefusalKind::Conflict, code::OWN_REQUEST, detail);
+        return reject(Message::SelfApproval);
     }
     approval.approved_by.get_or_insert_with(|| actor.principal.clone());
     store(work, approval)

@@ -1,9 +1,9 @@
 //! Rows with a limited lifetime: sessions and used provider credentials.
 
-use crate::apply::work::{ApplyContext, Decided, refuse};
+use crate::apply::work::{ApplyContext, Decided, reject};
 use crate::codec::Key;
 use crate::ids::Hash32;
-use crate::outcome::{RefusalKind, code};
+use crate::rejection::Message;
 use crate::space::{Reader, Space};
 
 /// Maximum number of expired rows purged per new row. Greater than one, so that a backlog shrinks.
@@ -20,9 +20,7 @@ pub(in crate::apply) fn use_proof(
     let key = hash.to_string().into_bytes();
     // An expired credential may already be purged, and a node with a slow clock would still accept it.
     if until <= work.entry.now || work.rows.has(Space::UsedProof, &key)? {
-        let detail =
-            "this proof was used before or has ended; get a new one from the identity provider";
-        return refuse(RefusalKind::Conflict, code::PROOF_USED, detail);
+        return reject(Message::CredentialUsed);
     }
     forget_at(work, Space::UsedProof, &key, until)?;
     Ok(work.rows.put(Space::UsedProof, key, Vec::new())?)

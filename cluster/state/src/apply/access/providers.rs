@@ -1,22 +1,19 @@
 //! Adding, updating and deleting identity providers.
 
 use super::{roles, rows, sessions};
-use crate::apply::work::{ApplyContext, Decided, check_revision, refuse};
+use crate::apply::work::{ApplyContext, Decided, check_revision, reject};
 use crate::command::{Actor, EndProviderSessions, PutProvider};
 use crate::ids::ScopedId;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::record::{PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Provider};
+use crate::rejection::Message;
 use crate::space::Space;
 use crate::{keys, query};
 
 pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutProvider) -> Decided {
     let PutProvider { name, replaces_revision, enabled, settings, secret, ends_sessions } = command;
     if settings.len() > PROVIDER_SETTINGS_BYTES_MAX {
-        let detail = format!(
-            "a provider's settings may have {PROVIDER_SETTINGS_BYTES_MAX} bytes, not {}",
-            settings.len()
-        );
-        return refuse(RefusalKind::Invalid, code::INVALID_SETTINGS, detail);
+        return reject(Message::ProviderSettingsSize { bytes: settings.len() });
     }
     let (created_at, mut secret_version) = if replaces_revision.is_some() {
         let before: Provider = rows::existing(work, &name)?;
@@ -29,8 +26,7 @@ pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutProvid
     if let Some(secret) = secret {
         secret_version += 1;
         if secret.record_version != secret_version {
-            let detail = "the provider's secret was changed meanwhile; try again";
-            return refuse(RefusalKind::Conflict, code::RECORD_VERSION_CONFLICT, detail);
+            return reject(Message::ProviderSecretChanged);
         }
         work.rows.put_record(Space::ProviderSecret, keys::scoped(&name), &secret)?;
     }

@@ -2,28 +2,63 @@
 
 use minicbor::Encode;
 
-use crate::apply::work::{ApplyContext, Decided, found, refuse};
+use crate::apply::work::{ApplyContext, Decided, found, reject};
 use crate::command::Actor;
 use crate::ids::ScopedId;
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query::{self, Scoped};
-use crate::record::{Grant, Stamp};
+use crate::record::{
+    AdmissionRule, ApiToken, Approval, Grant, Provider, RoleBinding, Session, Stamp,
+};
+use crate::rejection::{Message, RecordKind};
 use crate::space::Reader;
 
-pub(super) fn existing<T: Scoped>(work: &ApplyContext<'_>, id: &ScopedId) -> Decided<T> {
-    found(query::scoped(&work.rows, id)?, || format!("{} '{id}'", T::NOUN))
+/// A record type that rejections can refer to.
+pub(super) trait HasKind: Scoped {
+    /// Identifies the type in a [`Message`].
+    const KIND: RecordKind;
 }
 
-/// Rejects a new record if its ID is taken or its owner already has `most` such records.
-pub(super) fn check_new<T: Scoped>(
+impl HasKind for Provider {
+    const KIND: RecordKind = RecordKind::Provider;
+}
+
+impl HasKind for RoleBinding {
+    const KIND: RecordKind = RecordKind::RoleBinding;
+}
+
+impl HasKind for ApiToken {
+    const KIND: RecordKind = RecordKind::ApiToken;
+}
+
+impl HasKind for Session {
+    const KIND: RecordKind = RecordKind::Session;
+}
+
+impl HasKind for Approval {
+    const KIND: RecordKind = RecordKind::Approval;
+}
+
+impl HasKind for AdmissionRule {
+    const KIND: RecordKind = RecordKind::AdmissionRule;
+}
+
+pub(super) fn existing<T: HasKind>(work: &ApplyContext<'_>, id: &ScopedId) -> Decided<T> {
+    found(query::scoped(&work.rows, id)?, || Message::RecordNotFound {
+        kind: T::KIND,
+        id: id.clone(),
+    })
+}
+
+/// Rejects a new record if its ID is taken or its owner already has `max` such records.
+pub(super) fn check_new<T: HasKind>(
     work: &ApplyContext<'_>,
     id: &ScopedId,
-    most: usize,
+    max: usize,
 ) -> Decided<()> {
     if work.rows.has(T::SPACE, &keys::scoped(id))? {
-        let detail = format!("the {} '{id}' exists already", T::NOUN);
-        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+        return reject(Message::RecordExists { kind: T::KIND, id: id.clone() });
     }
     let (start, end) = keys::scoped_range(id.org.as_ref(), "");
     let mut count = 0;
@@ -31,23 +66,20 @@ pub(super) fn check_new<T: Scoped>(
         count += 1;
         true
     })?;
-    if count >= most {
-        let detail = format!("there may be {most} {}s; delete one first", T::NOUN);
-        return refuse(RefusalKind::TooMany, code::QUOTA_EXCEEDED, detail);
+    if count >= max {
+        return reject(Message::RecordLimit { kind: T::KIND, max });
     }
     Ok(())
 }
 
-/// Rejects a grant that fails [`Grant::check`], or whose formation doesn't exist.
+/// Rejects a grant that fails [`Grant::validate`], or whose formation doesn't exist.
 pub(super) fn check_grant(
     work: &ApplyContext<'_>,
     grant: &Grant,
     provider: Option<&ScopedId>,
     name: &str,
 ) -> Decided<()> {
-    grant
-        .check(provider, name)
-        .or_else(|why| refuse(RefusalKind::Invalid, code::INVALID_GRANT, why))?;
+    grant.validate(provider, name).or_else(|error| reject(Message::InvalidGrant { error }))?;
     if let (Some(org), Some(app)) = (&grant.org_id, &grant.app_id) {
         work.parent_formation(org, app)?;
     }
@@ -62,7 +94,7 @@ pub(super) fn put<T: Scoped + Encode<()>>(
     Ok(work.rows.put_record(T::SPACE, keys::scoped(id), record)?)
 }
 
-pub(super) fn delete<T: Scoped>(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
+pub(super) fn delete<T: HasKind>(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     existing::<T>(work, id)?;
     work.rows.delete(T::SPACE, keys::scoped(id))?;
     Ok(Outcome::Done)

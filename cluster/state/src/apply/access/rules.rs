@@ -2,14 +2,15 @@
 //! result is still valid.
 
 use super::rows;
-use crate::apply::work::{ApplyContext, Decided, check_revision, refuse};
+use crate::apply::work::{ApplyContext, Decided, check_revision, reject};
 use crate::command::{Actor, ChangeRule, RuleChange, SignedCertificate};
 use crate::ids::{AppId, OrgId, ScopedId};
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::record::{
     AdmissionRule, Provider, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,
     Voucher, permission,
 };
+use crate::rejection::Message;
 use crate::space::Space;
 use crate::{keys, query};
 
@@ -80,9 +81,7 @@ pub(in crate::apply) fn check_voucher(
     {
         return Ok(());
     }
-    let detail =
-        "the provider or the admission rules changed while the proof was checked; ask again";
-    refuse(RefusalKind::Unavailable, code::RULES_CHANGED, detail)
+    reject(Message::RulesChanged)
 }
 
 fn within(org: &OrgId, id: &str) -> ScopedId {
@@ -100,16 +99,15 @@ fn check_terms(work: &ApplyContext<'_>, org: &OrgId, terms: &RuleTerms) -> Decid
     if let Some(idp_id) = &terms.idp_id {
         rows::existing::<Provider>(work, &within(org, idp_id))?;
     }
-    let why = if terms.label.len() > RULE_LABEL_BYTES_MAX {
-        format!("label may have {RULE_LABEL_BYTES_MAX} bytes")
+    if terms.label.len() > RULE_LABEL_BYTES_MAX {
+        reject(Message::RuleLabelLength)
     } else if terms.condition.len() > RULE_CONDITION_BYTES_MAX {
-        format!("a condition may have {RULE_CONDITION_BYTES_MAX} bytes; split the rule")
+        reject(Message::RuleConditionLength)
     } else if terms.allows.is_some_and(|given| given.permissions & !permission::ALL != 0) {
-        "permissions has bits that mean nothing".to_owned()
+        reject(Message::RulePermissions)
     } else if terms.allows.is_some_and(|given| given.certificate_validity_ms == Some(0)) {
-        "certificate_validity_ms can't be 0; leave it out to take the formation's".to_owned()
+        reject(Message::RuleValidityZero)
     } else {
-        return Ok(());
-    };
-    refuse(RefusalKind::Invalid, code::INVALID_RULE, why)
+        Ok(())
+    }
 }

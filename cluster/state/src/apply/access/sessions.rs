@@ -6,6 +6,7 @@ use crate::command::{Actor, EndProviderSessions, OpenSession};
 use crate::ids::{OrgId, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{Holder, Provider, SESSIONS_PER_PRINCIPAL_MAX, Session};
+use crate::rejection::Message;
 use crate::space::Space;
 use crate::{keys, query};
 
@@ -13,8 +14,8 @@ pub(super) fn open(work: &mut ApplyContext<'_>, actor: &Actor, command: OpenSess
     let OpenSession { id, secret_hash, holder, proof } = command;
     if let Holder::Person { person, .. } = &holder {
         let provider = query::scoped::<Provider>(&work.rows, &person.provider)?;
-        found(provider.filter(|provider| provider.enabled), || {
-            format!("enabled identity provider '{}'", person.provider)
+        found(provider.filter(|provider| provider.enabled), || Message::EnabledProviderNotFound {
+            id: person.provider.clone(),
         })?;
     }
     if let Some(proof) = proof {

@@ -14,6 +14,7 @@ use super::work::shown;
 use crate::command::{Command, IDENTITY_FROM, StartJob};
 use crate::outcome::Outcome;
 use crate::record::{AuditDetail, AuditMark};
+use crate::rejection::Verdict;
 use crate::space::ReadError;
 
 /// The name of the detail that holds a formation's policy.
@@ -56,7 +57,7 @@ impl Draft {
         self,
         overlay: &mut Overlay<'_>,
         index: u64,
-        outcome: &Outcome,
+        verdict: &Verdict,
         append: impl FnOnce(&mut Overlay<'_>, Vec<AuditDetail>) -> Result<u64, ReadError>,
     ) -> Result<(), ReadError> {
         let mut details = self.given;
@@ -64,9 +65,9 @@ impl Draft {
             details.extend(differences(before, watched.fields(overlay)?));
         }
         let mut mark = None;
-        match outcome {
+        match verdict {
             // A device that retries gets its existing certificate, which is not a new admission.
-            Outcome::Certificate(certificate) if certificate.serial == index => {
+            Ok(Outcome::Certificate(certificate)) if certificate.serial == index => {
                 details.extend(admission::terms(certificate));
                 if self.issues_certificate {
                     details.extend(admission::grounds(overlay, certificate)?);
@@ -74,17 +75,19 @@ impl Draft {
                     mark = Some((&certificate.org_id, admission));
                 }
             }
-            Outcome::Revoked { certificate, others } => {
+            Ok(Outcome::Revoked { certificate, others }) => {
                 if let Some(revoked) = certificate {
                     details.retain(|detail| detail.name != "public_key");
                     details.push(AuditDetail::new("public_key", revoked.subject));
                 }
                 details.extend((*others > 0).then(|| AuditDetail::new("others_revoked", others)));
             }
-            Outcome::Formation(formation) if details.iter().any(|detail| detail.name == POLICY) => {
+            Ok(Outcome::Formation(formation))
+                if details.iter().any(|detail| detail.name == POLICY) =>
+            {
                 mark = Some((&formation.org_id, AuditMark::Policy(&formation.app_id)));
             }
-            Outcome::Letters(count) => details.push(AuditDetail::new("letters", count)),
+            Ok(Outcome::Letters(count)) => details.push(AuditDetail::new("letters", count)),
             _ => {}
         }
         let number = append(overlay, details)?;

@@ -4,16 +4,17 @@ use super::{
     FormationScope, check_identity, check_signed, deadlines, open_formation, request_rows,
 };
 use crate::apply::access::{check_voucher, use_proof};
-use crate::apply::work::{ApplyContext, Decided, refuse, shown};
+use crate::apply::work::{ApplyContext, Decided, reject, shown};
 use crate::command::{Entitlement, IssueCertificate, SignedCertificate};
 use crate::ids::{Hash32, OrgId, PublicKey, TokenId};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
     Certificate, EnrollmentCounters, EnrollmentMinute, EnrollmentPolicy, Formation, Grounds,
     permission,
 };
+use crate::rejection::Message;
 use crate::space::Space;
 
 const MINUTE_MS: u64 = 60_000;
@@ -47,9 +48,7 @@ pub(in crate::apply) fn issue(
     if !counted {
         let max = organization.quotas.max_peers_per_formation;
         if counters.certificates >= max {
-            let detail =
-                format!("the formation '{org_id}/{app_id}' may have {max} valid certificates");
-            return refuse(RefusalKind::TooMany, code::QUOTA_EXCEEDED, detail);
+            return reject(Message::CertificateQuota { org: org_id, app: app_id, max });
         }
         counters.certificates += 1;
     }
@@ -106,20 +105,20 @@ fn entitled(
     counters: &mut EnrollmentCounters,
 ) -> Decided<Grounds> {
     let policy = formation.enrollment_policy;
-    let forbidden = |grounds: &str| {
-        let detail = format!("the formation's policy is {policy:?}: {grounds} doesn't admit");
-        refuse(RefusalKind::Conflict, code::POLICY_FORBIDS, detail)
-    };
     match entitlement {
-        Entitlement::Open if policy != EnrollmentPolicy::Open => forbidden("asking alone"),
+        Entitlement::Open if policy != EnrollmentPolicy::Open => {
+            reject(Message::PolicyForbidsOpen { policy })
+        }
         Entitlement::Open => Ok(Grounds::Open),
-        Entitlement::Token { .. } if policy == EnrollmentPolicy::Strict => forbidden("a token"),
+        Entitlement::Token { .. } if policy == EnrollmentPolicy::Strict => {
+            reject(Message::PolicyForbidsToken { policy })
+        }
         Entitlement::Token { token_id, secret_hash } => {
             use_token(work, place, signed, &token_id, &secret_hash)?;
             Ok(Grounds::Token(token_id))
         }
         Entitlement::Provider { .. } if policy == EnrollmentPolicy::Strict => {
-            forbidden("a provider's proof")
+            reject(Message::PolicyForbidsProvider { policy })
         }
         Entitlement::Provider { voucher, proof_ends_at, rules_revision } => {
             check_voucher(work, (place.org, place.app), &voucher, rules_revision, signed)?;
@@ -140,11 +139,7 @@ fn entitled(
                     request_rows::remove(work, place, &request, counters)?;
                     Ok(Grounds::Request)
                 }
-                None => refuse(
-                    RefusalKind::NotFound,
-                    code::REQUEST_NOT_FOUND,
-                    format!("no request of the key {subject} for this node id is there"),
-                ),
+                None => reject(Message::RequestForNodeNotFound { key: *subject }),
             }
         }
         Entitlement::Delegate => {
@@ -170,8 +165,7 @@ fn use_token(
             && (token.tier, token.permissions) == (signed.tier, signed.permissions)
     });
     let Some(mut token) = token else {
-        let detail = "the enrollment token is unknown, revoked, used up or out of time";
-        return refuse(RefusalKind::Conflict, code::TOKEN_REFUSED, detail);
+        return reject(Message::TokenRejected);
     };
     token.uses = token.uses.saturating_add(1);
     let key = keys::token(place.org, token_id);
@@ -196,12 +190,7 @@ fn check_delegate(
     if may {
         return Ok(());
     }
-    let detail = format!(
-        "the key {} has no valid certificate that permits to enrol others with these permissions \
-         in this tier",
-        signed.issuer
-    );
-    refuse(RefusalKind::Conflict, code::ISSUER_REFUSED, detail)
+    reject(Message::IssuerRejected { key: signed.issuer })
 }
 
 fn certificate_of_key(
@@ -229,18 +218,14 @@ fn count_enrollment(
     let minute = work.entry.now / MINUTE_MS;
     let mut window = query::enrollment_window(&work.rows, org)?;
     window.minutes.retain(|past| past.minute + MINUTES_PER_HOUR >= minute);
-    let exceeded = |detail| refuse(RefusalKind::TooMany, code::ENROLLMENT_QUOTA_EXCEEDED, detail);
     let had: u64 = window.minutes.iter().map(|past| u64::from(past.enrollments)).sum();
     if had >= u64::from(max) {
-        return exceeded(format!("the organization '{org}' may have {max} enrollments in an hour"));
+        return reject(Message::EnrollmentQuota { org: org.clone(), max });
     }
-    let openly_max = (max / 2).max(1);
+    let open_max = (max / 2).max(1);
     let had_openly: u64 = window.minutes.iter().map(|past| u64::from(past.openly)).sum();
-    if openly && had_openly >= u64::from(openly_max) {
-        return exceeded(format!(
-            "open formations of the organization '{org}' may have {openly_max} of its {max} \
-             enrollments in an hour"
-        ));
+    if openly && had_openly >= u64::from(open_max) {
+        return reject(Message::OpenEnrollmentQuota { org: org.clone(), open_max, max });
     }
     if window.minutes.last().is_none_or(|last| last.minute != minute) {
         window.minutes.push(EnrollmentMinute { minute, ..EnrollmentMinute::default() });

@@ -23,16 +23,16 @@ pub(super) use requests::{deny, reopen, request};
 pub(super) use revoke::revoke;
 pub(super) use tokens::{create_token, delete_token, revoke_token};
 
-use super::work::{ApplyContext, Decided, refuse, shown};
+use super::work::{ApplyContext, Decided, echo, reject};
 use crate::command::SignedCertificate;
 use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey};
 use crate::keys;
-use crate::outcome::{RefusalKind, code};
 use crate::query;
 use crate::record::{
     CERTIFICATE_BYTES_MAX, Certificate, EnrollmentCounters, Formation, FormationStatus, Grounds,
     REASON_BYTES_MAX, permission,
 };
+use crate::rejection::Message;
 use crate::space::{ReadError, Space};
 
 /// How far the signing node's clock may be ahead of the cluster's, in ms: 5 minutes.
@@ -101,8 +101,10 @@ impl FormationScope<'_> {
 fn open_formation(work: &ApplyContext<'_>, place: FormationScope<'_>) -> Decided<Formation> {
     let formation = work.parent_formation(place.org, place.app)?;
     if formation.status == FormationStatus::Suspended {
-        let detail = format!("the formation '{}/{}' is suspended", place.org, place.app);
-        return refuse(RefusalKind::Conflict, code::FORMATION_SUSPENDED, detail);
+        return reject(Message::FormationSuspended {
+            org: place.org.clone(),
+            app: place.app.clone(),
+        });
     }
     Ok(formation)
 }
@@ -110,41 +112,32 @@ fn open_formation(work: &ApplyContext<'_>, place: FormationScope<'_>) -> Decided
 /// Validates the fields of a signed certificate.
 fn check_signed(work: &ApplyContext<'_>, signed: &SignedCertificate) -> Decided<()> {
     check_node_id(&signed.node_id)?;
-    let invalid = |why: &str| {
-        let detail = format!("the certificate {why}");
-        refuse(RefusalKind::Invalid, code::INVALID_CERTIFICATE, detail)
-    };
     if signed.encoded.is_empty() || signed.encoded.len() > CERTIFICATE_BYTES_MAX {
-        return invalid(&format!("must have 1 to {CERTIFICATE_BYTES_MAX} bytes"));
+        return reject(Message::CertificateSize);
     }
     if signed.permissions & !permission::ALL != 0 {
-        return invalid("has unknown permissions");
+        return reject(Message::CertificatePermissions);
     }
     if signed.expires_at != 0 && signed.expires_at <= work.entry.now {
-        return invalid("has expired already");
+        return reject(Message::NewCertificateExpired);
     }
     if signed.issued_at > work.entry.now.saturating_add(CLOCK_TOLERANCE_MS) {
         // Devices would reject a certificate issued in the future, and it would be valid for too long.
-        let ahead = signed.issued_at - work.entry.now;
-        let detail = format!("the clock of who signed the certificate is {ahead} ms ahead");
-        return refuse(RefusalKind::Unavailable, code::CLOCK_AHEAD, detail);
+        let ahead_ms = signed.issued_at - work.entry.now;
+        return reject(Message::SignerClockAhead { ahead_ms });
     }
     Ok(())
 }
 
 fn check_node_id(node: &MeshNodeId) -> Decided<()> {
-    match MeshNodeId::parse(node.as_str()) {
-        Ok(_) => Ok(()),
-        Err(invalid) => refuse(RefusalKind::Invalid, code::INVALID_NODE_ID, invalid.0),
-    }
+    MeshNodeId::check(node.as_str()).or_else(|error| reject(Message::InvalidNodeId { error }))
 }
 
 fn check_reason(reason: &str) -> Decided<()> {
     if reason.len() <= REASON_BYTES_MAX {
         return Ok(());
     }
-    let detail = format!("a reason may have {REASON_BYTES_MAX} bytes, not {}", reason.len());
-    refuse(RefusalKind::Invalid, code::INVALID_REASON, detail)
+    reject(Message::ReasonLength { bytes: reason.len() })
 }
 
 /// Rejects a key that is revoked or bound to another node ID, and a node ID that belongs to another key.
@@ -159,25 +152,17 @@ fn check_identity(
 ) -> Decided<Option<Certificate>> {
     let FormationScope { org, app } = place;
     if query::revocation(&work.rows, org, app, subject)?.is_some() {
-        let detail = format!("the key {subject} was revoked; the device needs a new one");
-        return refuse(RefusalKind::Conflict, code::KEY_REVOKED, detail);
+        return reject(Message::KeyRevoked { key: *subject });
     }
     if let Some(has) = query::node_of_key(&work.rows, org, app, subject)?
         && has != *node
     {
-        let detail = format!(
-            "the key {subject} has the node id '{has}'; enrol under that, or make a new key"
-        );
-        return refuse(RefusalKind::Conflict, code::KEY_TAKEN, detail);
+        return reject(Message::KeyTaken { key: *subject, node: has });
     }
     let there = query::certificate(&work.rows, org, app, node)?;
     match &there {
         Some(other) if other.subject != *subject && other.revoked_at.is_none() => {
-            let detail = format!(
-                "the node id '{}' belongs to another key; choose another, or have that one revoked",
-                shown(node.as_str())
-            );
-            refuse(RefusalKind::Conflict, code::NODE_ID_TAKEN, detail)
+            reject(Message::NodeIdTaken { node: echo(node.as_str()) })
         }
         _ => Ok(there),
     }

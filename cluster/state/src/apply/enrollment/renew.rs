@@ -3,10 +3,11 @@
 //! Each certificate is renewed at most once, regardless of how often its holder requests it.
 
 use super::{FormationScope, check_signed, deadlines, issue::stored, open_formation};
-use crate::apply::work::{ApplyContext, Decided, check_revision, found, refuse, shown};
+use crate::apply::work::{ApplyContext, Decided, check_revision, echo, found, reject};
 use crate::command::RenewCertificate;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
+use crate::rejection::Message;
 
 /// Renews a certificate.
 pub(in crate::apply) fn renew(
@@ -21,20 +22,15 @@ pub(in crate::apply) fn renew(
     let counters = deadlines::settle(work, place)?;
     let current = query::certificate(&work.rows, &org_id, &app_id, &signed.node_id)?
         .filter(|current| current.subject == signed.subject);
-    let current = found(current, || {
-        format!(
-            "certificate of '{}' for the key {}",
-            shown(signed.node_id.as_str()),
-            signed.subject
-        )
+    let current = found(current, || Message::CertificateForKeyNotFound {
+        node: echo(signed.node_id.as_str()),
+        key: signed.subject,
     })?;
     if current.revoked_at.is_some() {
-        let detail = format!("the certificate of '{}' is revoked", current.node_id);
-        return refuse(RefusalKind::Conflict, code::CERTIFICATE_REVOKED, detail);
+        return reject(Message::CertificateRevoked { node: current.node_id });
     }
     if current.is_expired_at(work.entry.now) {
-        let detail = format!("the certificate of '{}' has expired; enrol again", current.node_id);
-        return refuse(RefusalKind::Conflict, code::CERTIFICATE_EXPIRED, detail);
+        return reject(Message::CertificateExpired { node: current.node_id });
     }
     if !current.is_due_at(work.entry.now) {
         // The request is too early, or the response to the device's last renewal was lost.
@@ -42,8 +38,7 @@ pub(in crate::apply) fn renew(
     }
     check_revision(Some(current_serial), current.serial)?;
     if (current.tier, current.permissions) != (signed.tier, signed.permissions) {
-        let detail = "a renewal keeps tier and permissions";
-        return refuse(RefusalKind::Invalid, code::INVALID_CERTIFICATE, detail);
+        return reject(Message::RenewalChangesTerms);
     }
     let generation = current.generation.saturating_add(1);
     place.remove(work, &current)?;

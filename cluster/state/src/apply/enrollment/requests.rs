@@ -8,15 +8,16 @@ use super::request_rows::{remove, write};
 use super::{
     FormationScope, check_identity, check_node_id, check_reason, deadlines, open_formation,
 };
-use crate::apply::work::{ApplyContext, Decided, refuse};
+use crate::apply::work::{ApplyContext, Decided, reject};
 use crate::command::{DenyEnrollment, ReopenEnrollment, RequestEnrollment};
 use crate::ids::PublicKey;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
     DENIED_PER_FORMATION_MAX, EnrollmentCounters, EnrollmentPolicy, EnrollmentRequest,
     REQUEST_RETENTION_MS, REQUESTS_PER_FORMATION_MAX, REQUESTS_PER_SOURCE_MAX,
 };
+use crate::rejection::Message;
 
 /// Records a mesh node's request. Repeating a pending or denied request is a no-op.
 pub(in crate::apply) fn request(
@@ -29,8 +30,7 @@ pub(in crate::apply) fn request(
     let formation = open_formation(work, place)?;
     if formation.enrollment_policy != EnrollmentPolicy::Strict {
         let policy = formation.enrollment_policy;
-        let detail = format!("the formation's policy is {policy:?}: nobody approves requests");
-        return refuse(RefusalKind::Conflict, code::POLICY_FORBIDS, detail);
+        return reject(Message::PolicyForbidsRequests { policy });
     }
     check_node_id(&node_id)?;
     let mut counters = deadlines::settle(work, place)?;
@@ -45,11 +45,7 @@ pub(in crate::apply) fn request(
         if before.denied.is_some() || before.node_id == node_id {
             return Ok(Outcome::EnrollmentRequest(Box::new(before)));
         }
-        let detail = format!(
-            "the key {subject} waits for approval as '{}'; ask under that, or make a new key",
-            before.node_id
-        );
-        return refuse(RefusalKind::Conflict, code::KEY_TAKEN, detail);
+        return reject(Message::KeyPending { key: subject, node: before.node_id });
     }
     check_room(work, place, source, &counters)?;
     let request = EnrollmentRequest {
@@ -75,17 +71,11 @@ fn check_room(
     counters: &EnrollmentCounters,
 ) -> Decided<()> {
     let FormationScope { org, app } = place;
-    let too_many = |detail| refuse(RefusalKind::TooMany, code::TOO_MANY_REQUESTS, detail);
     if query::requests_of_source(&work.rows, org, app, source)? >= REQUESTS_PER_SOURCE_MAX {
-        return too_many(format!(
-            "{REQUESTS_PER_SOURCE_MAX} devices from this address wait for approval in '{org}/{app}' \
-             already; ask again when an operator has decided"
-        ));
+        return reject(Message::SourceRequestLimit { org: org.clone(), app: app.clone() });
     }
     if counters.requests >= REQUESTS_PER_FORMATION_MAX {
-        return too_many(format!(
-            "{REQUESTS_PER_FORMATION_MAX} devices wait for approval in '{org}/{app}' already"
-        ));
+        return reject(Message::FormationRequestLimit { org: org.clone(), app: app.clone() });
     }
     Ok(())
 }
@@ -138,8 +128,7 @@ fn existing(
 ) -> Decided<EnrollmentRequest> {
     let Some(request) = query::enrollment_request(&work.rows, place.org, place.app, subject)?
     else {
-        let detail = format!("no request of the key {subject} is there");
-        return refuse(RefusalKind::NotFound, code::REQUEST_NOT_FOUND, detail);
+        return reject(Message::RequestNotFound { key: *subject });
     };
     Ok(request)
 }

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::{FormationScope, check_reason, deadlines};
-use crate::apply::work::{ApplyContext, Decided, found, refuse, shown};
+use crate::apply::work::{ApplyContext, Decided, echo, found, reject, shown};
 use crate::command::RevokeCertificate;
 use crate::ids::{MeshNodeId, PublicKey};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{Certificate, EnrollmentCounters, Revocation};
+use crate::rejection::Message;
 use crate::space::{ReadError, Reader, Space};
 
 /// Revokes a certificate. An ejection may follow a revocation, in which case it covers the certificates
@@ -35,11 +36,9 @@ pub(in crate::apply) fn revoke(
         _ => {
             let before = query::revocation(&work.rows, org_id, app_id, &subject)?;
             let before = before.filter(|before| before.node_id == *node_id);
-            let what = || format!("key {subject} with the node id '{}'", shown(node_id.as_str()));
-            found(before, what)?;
+            found(before, || Message::KeyNotFound { key: subject, node: echo(node_id.as_str()) })?;
             if !eject {
-                let detail = format!("the certificate of '{node_id}' is revoked already");
-                return refuse(RefusalKind::Conflict, code::CERTIFICATE_REVOKED, detail);
+                return reject(Message::AlreadyRevoked { node: node_id.clone() });
             }
         }
     }
@@ -77,18 +76,15 @@ fn whose(
     if let Some(subject) = subject {
         return Ok(*subject);
     }
-    let newest = found(newest, || format!("certificate of '{}'", shown(node_id.as_str())))?;
+    let newest = found(newest, || Message::CertificateNotFound { node: echo(node_id.as_str()) })?;
     let revoked = query::revoked_key(&work.rows, org_id, app_id, node_id)?;
     match revoked.filter(|revoked| *eject && *revoked != newest.subject) {
         // Ejecting a lost device after it was replaced would eject the replacement instead.
-        Some(revoked) => {
-            let detail = format!(
-                "the node id '{node_id}' has the key {} and had the key {revoked}, which is revoked; \
-                 name the one that is to be ejected",
-                newest.subject
-            );
-            refuse(RefusalKind::Conflict, code::NODE_ID_TAKEN, detail)
-        }
+        Some(revoked) => reject(Message::AmbiguousEjection {
+            node: node_id.clone(),
+            key: newest.subject,
+            revoked,
+        }),
         None => Ok(newest.subject),
     }
 }

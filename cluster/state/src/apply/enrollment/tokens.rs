@@ -1,13 +1,14 @@
 //! Applies the commands that create, revoke and delete enrollment tokens.
 
 use super::{FormationScope, deadlines};
-use crate::apply::work::{ApplyContext, Decided, found, refuse, shown};
+use crate::apply::work::{ApplyContext, Decided, echo, found, reject, shown};
 use crate::command::{CreateToken, DeleteToken, RevokeToken};
 use crate::ids::{OrgId, TokenId};
 use crate::keys;
-use crate::outcome::{Outcome, RefusalKind, code};
+use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{EnrollmentToken, TOKEN_LABEL_BYTES_MAX, TOKENS_PER_FORMATION_MAX, permission};
+use crate::rejection::Message;
 use crate::space::Space;
 
 /// Creates a token.
@@ -21,14 +22,11 @@ pub(in crate::apply) fn create_token(
     work.parent_formation(place.org, place.app)?;
     check(work, &command)?;
     if query::token(&work.rows, place.org, &command.token_id)?.is_some() {
-        let detail = format!("the token '{}' exists already", shown(command.token_id.as_str()));
-        return refuse(RefusalKind::Conflict, code::ALREADY_EXISTS, detail);
+        return reject(Message::TokenExists { token: echo(command.token_id.as_str()) });
     }
     let mut counters = deadlines::settle(work, place)?;
     if counters.tokens >= TOKENS_PER_FORMATION_MAX {
-        let detail =
-            format!("a formation may have {TOKENS_PER_FORMATION_MAX} tokens; delete old ones");
-        return refuse(RefusalKind::TooMany, code::QUOTA_EXCEEDED, detail);
+        return reject(Message::TokenLimit);
     }
     counters.tokens += 1;
     place.write_counters(work, &counters)?;
@@ -82,7 +80,7 @@ pub(in crate::apply) fn delete_token(
 
 fn existing(work: &ApplyContext<'_>, org: &OrgId, token: &TokenId) -> Decided<EnrollmentToken> {
     let there = query::token(&work.rows, org, token)?;
-    found(there, || format!("enrollment token '{}'", shown(token.as_str())))
+    found(there, || Message::TokenNotFound { token: echo(token.as_str()) })
 }
 
 fn write(work: &mut ApplyContext<'_>, token: EnrollmentToken) -> Decided {
@@ -92,26 +90,23 @@ fn write(work: &mut ApplyContext<'_>, token: EnrollmentToken) -> Decided {
 }
 
 fn check(work: &ApplyContext<'_>, command: &CreateToken) -> Decided<()> {
-    let invalid = |why: String| refuse(RefusalKind::Invalid, code::INVALID_TOKEN, why);
-    if let Err(why) = TokenId::parse(command.token_id.as_str()) {
-        return invalid(why.0);
+    if TokenId::parse(command.token_id.as_str()).is_err() {
+        return reject(Message::InvalidTokenId);
     }
     if command.label.trim().is_empty() || command.label.len() > TOKEN_LABEL_BYTES_MAX {
-        return invalid(format!(
-            "label must have 1 to {TOKEN_LABEL_BYTES_MAX} bytes and not be blank"
-        ));
+        return reject(Message::InvalidTokenLabel);
     }
     if command.max_uses == Some(0) {
-        return invalid("max_uses must be at least 1".to_owned());
+        return reject(Message::TokenMaxUsesZero);
     }
     if command.expires_at.is_some_and(|time| time <= work.entry.now) {
-        return invalid("expires_at must be in the future".to_owned());
+        return reject(Message::TokenExpiryInPast);
     }
     if command.permissions & !permission::ALL != 0 {
-        return invalid("permissions has bits that mean nothing".to_owned());
+        return reject(Message::TokenPermissions);
     }
     if command.certificate_validity_ms == Some(0) {
-        return invalid("certificate_validity_ms must be at least 1".to_owned());
+        return reject(Message::TokenValidityZero);
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ pub(super) fn add(samples: &mut Samples) {
         }
     }
     let actions =
-        (40u8..=53).map(|number| codec::decode(&codec::encode(&number)).expect("an action"));
+        (40u8..=53).map(|number| codec::decode_exact(&codec::encode(&number)).expect("an action"));
     samples.add_variants(&actions.collect::<Vec<AuditAction>>());
     samples.add("method", &Actor { method: Some("oidc".into()), ..make::actor("one") });
     samples.add_variants(Role::ALL);

@@ -39,7 +39,7 @@ fn encoded_types(source: &str) -> Vec<(String, Vec<String>)> {
 fn no_stored_type_or_variant_lacks_golden_bytes() {
     let source = crate_root().join("src");
     let mut files = vec![source.join("outcome.rs"), source.join("hash.rs")];
-    for folder in ["record", "command"] {
+    for folder in ["record", "command", "rejection"] {
         let entries = fs::read_dir(source.join(folder)).unwrap();
         files.extend(entries.map(|entry| entry.unwrap().path()));
     }

@@ -12,14 +12,14 @@ mod enrollment;
 mod evidence;
 mod letters;
 mod peat_node;
+mod rejections;
+mod samples;
 mod sealing;
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::fs;
 use std::path::PathBuf;
 
-use minicbor::{Decode, Encode};
 use peat_gateway_state::command::*;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
@@ -27,40 +27,9 @@ use peat_gateway_state::record::*;
 use peat_gateway_state::{Command, Envelope, Outcome, Refusal, RefusalKind, codec, outcome::code};
 
 pub(crate) use self::enrollment::commands as enrollment_commands;
+use self::samples::{Samples, variant_name};
 use crate::samples::commands;
 use crate::support::make::{self, app, doc, hash, org, sink_id};
-
-/// Samples by type and label.
-#[derive(Default)]
-struct Samples(BTreeMap<String, Vec<(String, Vec<u8>, Check)>>);
-
-/// Decodes bytes and re-encodes the value.
-type Check = fn(&[u8]) -> Result<Vec<u8>, String>;
-
-impl Samples {
-    fn add<T>(&mut self, label: &str, value: &T)
-    where
-        T: Encode<()> + for<'b> Decode<'b, ()> + PartialEq + Debug,
-    {
-        let bytes = codec::encode(value);
-        assert_eq!(codec::decode::<T>(&bytes).as_ref(), Ok(value));
-        let path = std::any::type_name::<T>();
-        let name = path.rsplit("::").next().expect("a path has a last part").to_owned();
-        let check: Check = |bytes| codec::decode::<T>(bytes).map(|value| codec::encode(&value));
-        self.0.entry(name).or_default().push((label.to_owned(), bytes, check));
-    }
-
-    fn add_variants<T>(&mut self, values: &[T])
-    where
-        T: Encode<()> + for<'b> Decode<'b, ()> + PartialEq + Debug,
-    {
-        for value in values {
-            let shown = format!("{value:?}");
-            let end = shown.find(|c: char| !c.is_alphanumeric()).unwrap_or(shown.len());
-            self.add(shown.get(..end).expect("it is a char boundary"), value);
-        }
-    }
-}
 
 fn quotas() -> OrganizationQuotas {
     OrganizationQuotas {
@@ -160,6 +129,7 @@ fn samples() -> Samples {
     evidence::add(&mut samples);
     sealing::add(&mut samples);
     peat_node::add(&mut samples);
+    rejections::add(&mut samples);
     samples.add_variants(&[
         Outcome::Done,
         Outcome::Organization(organization()),
@@ -490,7 +460,7 @@ fn golden_bytes_of_every_type_are_read_and_written_the_same() {
                 panic!("{name} has no golden bytes '{key}'; write them with UPDATE=1")
             };
             assert_eq!(hex(written), hex(&bytes), "the encoding of {name} '{key}' has changed");
-            assert_eq!(check(written).as_ref(), Ok(written), "{name} '{key}'");
+            assert_eq!(&check(written).unwrap(), written, "{name} '{key}'");
         }
         if update {
             let lines = golden.iter().map(|(key, bytes)| format!("{key} {}\n", hex(bytes)));

@@ -166,7 +166,8 @@ fn clock_moves_forward(before: &Rows, cluster: &Cluster) {
 
 fn kept_answers_and_expiries_match(rows: &Rows) {
     let answers = rows.of(Space::Idempotency).into_iter().map(|(key, value)| {
-        let record: IdempotencyRecord = codec::decode(value).expect("a valid idempotency record");
+        let record: IdempotencyRecord =
+            codec::decode_exact(value).expect("a valid idempotency record");
         (record.expires_at, key)
     });
     let expiries = rows

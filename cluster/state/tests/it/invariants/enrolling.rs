@@ -204,7 +204,9 @@ pub(crate) fn no_token_outlives_its_formation(rows: &Rows) {
     let owners: BTreeSet<_> = rows
         .of(Space::EnrollmentToken)
         .into_iter()
-        .map(|(_, value)| codec::decode::<EnrollmentToken>(value).expect("a valid token record"))
+        .map(|(_, value)| {
+            codec::decode_exact::<EnrollmentToken>(value).expect("a valid token record")
+        })
         .map(|token| (token.org_id, token.app_id))
         .collect();
     for (org, app) in owners {

@@ -2,7 +2,6 @@
 
 pub(crate) mod enroll;
 pub(crate) mod make;
-pub(crate) mod random;
 
 use std::collections::BTreeMap;
 
@@ -47,7 +46,8 @@ impl Rows {
             for (_, value) in
                 rows.0.iter_mut().filter(|((space, _), _)| *space == Space::Organization)
             {
-                let row: OrganizationRow = codec::decode(value).expect("an organization's row");
+                let row: OrganizationRow =
+                    codec::decode_exact(value).expect("an organization's row");
                 *value = codec::encode(&row.organization);
             }
         }

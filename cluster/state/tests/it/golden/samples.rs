@@ -1,0 +1,43 @@
+//! Collects the encoded samples that are compared with the golden files.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
+use minicbor::{Decode, Encode};
+use peat_gateway_state::codec::{self, DecodeError};
+
+/// Samples by type and label.
+#[derive(Default)]
+pub(super) struct Samples(pub(super) BTreeMap<String, Vec<(String, Vec<u8>, Check)>>);
+
+/// Decodes bytes and re-encodes the value.
+type Check = fn(&[u8]) -> Result<Vec<u8>, DecodeError>;
+
+impl Samples {
+    pub(super) fn add<T>(&mut self, label: &str, value: &T)
+    where
+        T: Encode<()> + for<'b> Decode<'b, ()> + PartialEq + Debug,
+    {
+        let bytes = codec::encode(value);
+        assert_eq!(&codec::decode_exact::<T>(&bytes).expect("a sample can be decoded"), value);
+        let path = std::any::type_name::<T>();
+        let name = path.rsplit("::").next().expect("a path has a last part").to_owned();
+        let check: Check =
+            |bytes| codec::decode_exact::<T>(bytes).map(|value| codec::encode(&value));
+        self.0.entry(name).or_default().push((label.to_owned(), bytes, check));
+    }
+
+    pub(super) fn add_variants<T>(&mut self, values: &[T])
+    where
+        T: Encode<()> + for<'b> Decode<'b, ()> + PartialEq + Debug,
+    {
+        for value in values {
+            self.add(&variant_name(value), value);
+        }
+    }
+}
+
+/// Returns the name of an enum value's variant.
+pub(super) fn variant_name(value: &impl Debug) -> String {
+    format!("{value:?}").chars().take_while(|c| c.is_alphanumeric()).collect()
+}
