@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::secrets::redacted_debug;
-use crate::{RuleView, Verdict};
+use crate::{RuleVerdict, RuleView};
 
 /// The input of a simulation of the admission rules: one of `claims`, `token`, `assertion` and
 /// `certificate`.
@@ -61,7 +61,7 @@ pub struct TriedRule {
     /// The stored rule.
     pub rule: RuleView,
     /// Whether the rule matches the claims, or why it doesn't.
-    pub verdict: Verdict,
+    pub verdict: RuleVerdict,
     /// Whether this is the first rule that matches.
     pub decides: bool,
     /// The tested claims that are missing or can't be compared.
