@@ -1,7 +1,7 @@
 //! The sync state of one document on one link, and the replies built from that state.
 //!
 //! ```text
-//!  device: heads, have, changes ───────► Exchange::answer ──► heads  ⊆ announced by the device and known here
+//!  device: heads, have, changes ───────► Exchange::reply ───► heads  ⊆ announced by the device and known here
 //!                                            ▲                need   ⊆ announced or depended on by the device
 //!                                            │                have   = Bloom filter of the gateway's changes
 //!                                         Replica             changes: always empty

@@ -1,8 +1,8 @@
 //! Applies the rule for unrelated histories to the versions that devices report (ADR 0040, INV-12).
 //!
 //! ```text
-//!  heads ──► take_heads ──► settled: at most the holders change
-//!                 └───────► content needed ──► take_version ──► rule::decide ──► events
+//!  heads ──► process_heads ──► settled: at most the holders change
+//!                 └───────► content needed ──► process_version ──► rule::decide ──► events
 //! ```
 //!
 //! Snapshots and sync messages follow the same path. They differ only in how the content arrives.
