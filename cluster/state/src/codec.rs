@@ -68,7 +68,7 @@ pub struct Key(Vec<u8>);
 
 /// Spare capacity for a text's terminator, the number that usually follows, and the store's prefix
 /// byte.
-const ROOM_AFTER_TEXT: usize = 11;
+const SPARE_BYTES_AFTER_TEXT: usize = 11;
 
 impl Key {
     /// Returns an empty key.
@@ -78,14 +78,14 @@ impl Key {
 
     /// Returns an empty key with enough capacity for these text components.
     pub fn with_room_for(texts: &[&str]) -> Self {
-        let bytes = texts.iter().map(|text| text.len() + ROOM_AFTER_TEXT).sum();
+        let bytes = texts.iter().map(|text| text.len() + SPARE_BYTES_AFTER_TEXT).sum();
         Self(Vec::with_capacity(bytes))
     }
 
     /// Appends a text component.
     #[must_use]
     pub fn text(mut self, component: &str) -> Self {
-        self.0.reserve(component.len() + ROOM_AFTER_TEXT);
+        self.0.reserve(component.len() + SPARE_BYTES_AFTER_TEXT);
         // Splitting a `str` scans a machine word at a time, whereas splitting a byte slice scans byte by byte.
         let mut parts = component.split('\0');
         self.0.extend_from_slice(parts.next().unwrap_or_default().as_bytes());

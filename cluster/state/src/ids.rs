@@ -341,8 +341,8 @@ impl PublicKey {
         if text.len() != 2 * key.len() || !text.is_ascii() {
             return None;
         }
-        for (place, byte) in key.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(text.get(2 * place..2 * place + 2)?, 16).ok()?;
+        for (index, byte) in key.iter_mut().enumerate() {
+            *byte = u8::from_str_radix(text.get(2 * index..2 * index + 2)?, 16).ok()?;
         }
         Some(Self(key))
     }

@@ -213,8 +213,8 @@ pub fn idempotency_expiry(expires_at: u64, principal: &str, key: &str) -> Vec<u8
 ///
 /// `None` if the key is too short to hold a time.
 pub fn idempotency_of_expiry(key: &[u8]) -> Option<(u64, &[u8])> {
-    let (time, answer) = key.split_first_chunk::<8>()?;
-    Some((u64::from_be_bytes(*time), answer))
+    let (time, record_key) = key.split_first_chunk::<8>()?;
+    Some((u64::from_be_bytes(*time), record_key))
 }
 
 /// Returns the key of an audit chain's head; `None` selects the cluster's chain.

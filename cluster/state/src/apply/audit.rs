@@ -3,7 +3,7 @@
 use super::chain::ChainHead;
 use super::details::Draft;
 use super::overlay::Overlay;
-use super::work::{Entry, shown};
+use super::work::{Entry, truncated};
 use crate::audit::{chain_name, chain_target, entry_hash};
 use crate::codec;
 use crate::command::{Actor, Command, RuleChange, SeekTarget};
@@ -49,16 +49,17 @@ impl Subject {
     ) -> Result<Option<Subject>, ReadError> {
         use AuditAction as Action;
         let organization = |action, org: &OrgId| {
-            (action, Some(org.clone()), format!("organization/{}", shown(org.as_str())))
+            (action, Some(org.clone()), format!("organization/{}", truncated(org.as_str())))
         };
         let within = |action, kind: &str, org: &OrgId, id: &str| {
-            let target = format!("{kind}/{}/{}", shown(org.as_str()), shown(id));
+            let target = format!("{kind}/{}/{}", truncated(org.as_str()), truncated(id));
             (action, Some(org.clone()), target)
         };
         let formation = |action, org, app: &str| within(action, "formation", org, app);
         let sink = |action, org, id: &str| within(action, "sink", org, id);
         let in_formation = |action, kind: &str, org: &OrgId, app: &AppId, id: &str| {
-            let (org_id, app, id) = (shown(org.as_str()), shown(app.as_str()), shown(id));
+            let (org_id, app, id) =
+                (truncated(org.as_str()), truncated(app.as_str()), truncated(id));
             (action, Some(org.clone()), format!("{kind}/{org_id}/{app}/{id}"))
         };
         let certificate = |action, org: &OrgId, app: &AppId, node: &str| {
@@ -145,7 +146,7 @@ impl Subject {
             Command::CancelJob(c) => jobs(c.org_id.as_ref()),
             Command::ReportKeys(c) => (Action::ReportKeys, None, format!("node/{}", c.node)),
             Command::BeginRewrap(c) => {
-                (Action::BeginRewrap, None, format!("key/{}", shown(&c.key)))
+                (Action::BeginRewrap, None, format!("key/{}", truncated(&c.key)))
             }
             Command::ExportCredentials(c) => {
                 formation(Action::ExportCredentials, &c.org_id, c.app_id.as_str())
@@ -259,7 +260,7 @@ pub(super) fn append_detailed(
     for text in
         details.iter_mut().flat_map(|detail| detail.before.iter_mut().chain([&mut detail.value]))
     {
-        text.truncate(shown(text).len());
+        text.truncate(truncated(text).len());
     }
     let end = ChainHead::of(overlay, chain)?;
     let mut written = AuditEntry {
@@ -268,8 +269,8 @@ pub(super) fn append_detailed(
         index: entry.index,
         actor: bounded(new.actor),
         action: new.action,
-        target: shown(new.target).to_owned(),
-        result: shown(new.result).to_owned(),
+        target: truncated(new.target).to_owned(),
+        result: truncated(new.result).to_owned(),
         count: new.count,
         previous: end.head.hash,
         hash: Hash32::default(),
@@ -286,9 +287,9 @@ pub(super) fn append_detailed(
 /// Truncates the actor's fields, because audit entries are never deleted.
 fn bounded(actor: &Actor) -> Actor {
     Actor {
-        principal: shown(&actor.principal).to_owned(),
-        source: shown(&actor.source).to_owned(),
-        request_id: shown(&actor.request_id).to_owned(),
-        method: actor.method.as_deref().map(|method| shown(method).to_owned()),
+        principal: truncated(&actor.principal).to_owned(),
+        source: truncated(&actor.source).to_owned(),
+        request_id: truncated(&actor.request_id).to_owned(),
+        method: actor.method.as_deref().map(|method| truncated(method).to_owned()),
     }
 }

@@ -71,7 +71,10 @@ pub(super) fn delete_organization_rows(
 }
 
 /// Deletes a sink's dead letters.
-pub(super) fn delete_letters(rows: &mut Overlay<'_>, range: &KeyRange) -> Result<(), ReadError> {
+pub(super) fn delete_dead_letters(
+    rows: &mut Overlay<'_>,
+    range: &KeyRange,
+) -> Result<(), ReadError> {
     delete(rows, &[Space::Letter, Space::LetterEvent], range)
 }
 

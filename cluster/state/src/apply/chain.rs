@@ -23,7 +23,7 @@ pub(super) struct ChainHead {
     /// The chain's head before the new entry.
     pub(super) head: AuditHead,
     key: Vec<u8>,
-    place: HeadLocation,
+    location: HeadLocation,
 }
 
 enum HeadLocation {
@@ -44,22 +44,22 @@ impl ChainHead {
         // A chain's head has the same key as its organization.
         let key = keys::audit_head(chain);
         let row = match chain {
-            Some(_) => overlay.get(Space::Organization, &key)?.map(cut_head).transpose()?,
+            Some(_) => overlay.get(Space::Organization, &key)?.map(split_head).transpose()?,
             None => None,
         };
         let organization = match row {
             Some((bytes, Some(head))) => {
-                let place = HeadLocation::Organization { bytes, leaves_own: false };
-                return Ok(Self { head, key, place });
+                let location = HeadLocation::Organization { bytes, leaves_own: false };
+                return Ok(Self { head, key, location });
             }
             row => row.map(|(bytes, _)| bytes),
         };
         let head = overlay.record(Space::AuditHead, &key)?;
-        let place = match organization {
+        let location = match organization {
             Some(bytes) => HeadLocation::Organization { bytes, leaves_own: head.is_some() },
             None => HeadLocation::Own,
         };
-        Ok(Self { head: head.unwrap_or_default(), key, place })
+        Ok(Self { head: head.unwrap_or_default(), key, location })
     }
 
     /// Stores the chain's new head.
@@ -68,7 +68,7 @@ impl ChainHead {
         overlay: &mut Overlay<'_>,
         head: &AuditHead,
     ) -> Result<(), ReadError> {
-        match self.place {
+        match self.location {
             HeadLocation::Own => overlay.put_record(Space::AuditHead, self.key, head),
             HeadLocation::Organization { mut bytes, leaves_own } => {
                 if leaves_own {
@@ -82,7 +82,7 @@ impl ChainHead {
 }
 
 /// Splits the chain head off an organization's row, if present.
-fn cut_head(mut row: Vec<u8>) -> Result<(Vec<u8>, Option<AuditHead>), ReadError> {
+fn split_head(mut row: Vec<u8>) -> Result<(Vec<u8>, Option<AuditHead>), ReadError> {
     let mut decoder = Decoder::new(&row);
     decoder.skip().map_err(|error| query::corrupt(Space::Organization, error))?;
     let length = decoder.position();

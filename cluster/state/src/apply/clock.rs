@@ -14,7 +14,7 @@ pub(super) fn advance(overlay: &mut Overlay<'_>, time_ms: u64) -> Result<u64, Re
     clock.now = clock.now.max(time_ms);
     if clock.forgotten_before < clock.now {
         clock.forgotten_before =
-            idempotency::forget_expired(overlay, clock.forgotten_before, clock.now)?;
+            idempotency::purge_expired(overlay, clock.forgotten_before, clock.now)?;
     }
     if clock != before {
         overlay.put_record(Space::Cluster, keys::cluster(ClusterKey::Clock), &clock)?;

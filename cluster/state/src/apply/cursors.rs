@@ -43,7 +43,7 @@ pub(super) fn write(
 }
 
 /// Positions a cursor, regardless of what the sink has acknowledged.
-pub(super) fn place(
+pub(super) fn set_position(
     cursor: &mut Cursor,
     to: SeekTarget,
     counters: &OrganizationCounters,

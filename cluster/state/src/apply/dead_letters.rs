@@ -45,7 +45,7 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleLetters) -> Dec
         };
         if query::letter(&work.rows, &org_id, &sink_id, sequence)?.is_none() {
             let Some(row) = row else { continue };
-            set_aside_one(work, (&org_id, &sink_id), event, &row, &mut count)?;
+            add_dead_letter(work, (&org_id, &sink_id), event, &row, &mut count)?;
         }
         cursors::acknowledge(&mut cursor, sequence);
     }
@@ -57,7 +57,7 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleLetters) -> Dec
         let Some(mut letter) = stored else { continue };
         letter.state = LetterState::Refused;
         letter.attempts = letter.attempts.saturating_add(event.attempts);
-        letter.answer = answer(&event.answer);
+        letter.answer = truncate_response(&event.answer);
         letter.answer_headers = event.answer_headers.map(AnswerHeader::bounded);
         letter.refused_at = Some(work.entry.now);
         write(work, (&org_id, &sink_id), &letter)?;
@@ -78,7 +78,7 @@ pub(super) fn redrive(
     let of = (org_id, sink_id);
     jobs::finish_redrives(work, org_id)?;
     let mut sequences = Vec::new();
-    for mut letter in chosen(work, of, choice)? {
+    for mut letter in selected(work, of, choice)? {
         if letter.state == LetterState::Refused {
             letter.state = LetterState::Due;
             write(work, of, &letter)?;
@@ -105,7 +105,7 @@ pub(super) fn discard(work: &mut ApplyContext<'_>, command: &DiscardLetters) -> 
     }
     let of = (org_id, sink_id);
     jobs::finish_redrives(work, org_id)?;
-    let letters = chosen(work, of, choice)?;
+    let letters = selected(work, of, choice)?;
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
     let mut count = cursor.letters.unwrap_or_default();
     for letter in &letters {
@@ -137,7 +137,7 @@ fn staged_row(
     codec::decode_exact(&bytes).or_else(|_| reject(Message::StagedRowMalformed { id: *id }))
 }
 
-fn chosen(
+fn selected(
     work: &ApplyContext<'_>,
     (org, sink): (&OrgId, &SinkId),
     choice: &LetterChoice,
@@ -163,7 +163,7 @@ fn event_row(
     Ok(last.as_ref().and_then(|row| row.alone(sequence)))
 }
 
-fn set_aside_one(
+fn add_dead_letter(
     work: &mut ApplyContext<'_>,
     of: (&OrgId, &SinkId),
     event: Refused,
@@ -192,7 +192,7 @@ fn set_aside_one(
         event_id: stored.event_id,
         state: if was_tried { LetterState::Refused } else { LetterState::Due },
         attempts: event.attempts,
-        answer: answer(&event.answer),
+        answer: truncate_response(&event.answer),
         answer_headers: event.answer_headers.map(AnswerHeader::bounded),
         set_aside_at: work.entry.now,
         refused_at: was_tried.then_some(work.entry.now),
@@ -222,7 +222,7 @@ fn write(work: &mut ApplyContext<'_>, of: (&OrgId, &SinkId), letter: &DeadLetter
     Ok(work.rows.put_record(Space::Letter, key, letter)?)
 }
 
-fn answer(text: &str) -> String {
+fn truncate_response(text: &str) -> String {
     let end = text.floor_char_boundary(ANSWER_BYTES_MAX.min(text.len()));
     text.get(..end).unwrap_or_default().to_owned()
 }

@@ -69,7 +69,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Sets the arrival for all changes added after this call.
-    pub(super) fn note_arrival(&mut self, arrival: Arrival) {
+    pub(super) fn record_arrival(&mut self, arrival: Arrival) {
         self.arrival = codec::encode(&arrival);
     }
 
@@ -104,8 +104,8 @@ impl<'d> OpenDocument<'d> {
         work.rows.put_fresh(Space::ChangeIndex, index, self.index_value());
         self.store_change(work, sequence, StoredChange { hash, bytes });
         self.record.heads.retain(|head| !deps.contains(head));
-        if let Err(place) = self.record.heads.binary_search(&hash) {
-            self.record.heads.insert(place, hash);
+        if let Err(position) = self.record.heads.binary_search(&hash) {
+            self.record.heads.insert(position, hash);
         }
         Ok(Some(sequence))
     }
@@ -181,7 +181,7 @@ impl<'d> OpenDocument<'d> {
     }
 
     /// Deletes the document as the next event, keeping its index; `None` if the event is a duplicate.
-    pub(super) fn bury(
+    pub(super) fn add_tombstone(
         &mut self,
         work: &mut ApplyContext<'_>,
         event_id: &Hash32,
@@ -260,8 +260,8 @@ impl<'d> OpenDocument<'d> {
         // The last row may hold changes that the saved form doesn't cover.
         self.newest = NewestChanges { first: through + 1, changes: later, bytes: 0 };
         self.write_changes(work);
-        let whole = keys::document_range(self.org, self.app, self.key);
-        let base = work.rows.delete_range(Space::DocumentBase, &whole, &|_| true)?;
+        let range = keys::document_range(self.org, self.app, self.key);
+        let base = work.rows.delete_range(Space::DocumentBase, &range, &|_| true)?;
         self.record.bytes = self.record.bytes.saturating_sub(base.bytes);
         self.write_base(work, saved)?;
         self.record.base_sequence = through;

@@ -2,7 +2,7 @@
 
 use super::audit::{DONE, NewEntry, append_detailed};
 use super::chain::set_mark;
-use super::work::{ApplyContext, Decided, check_revision, found, reject, shown};
+use super::work::{ApplyContext, Decided, check_revision, found, reject, truncated};
 use crate::audit::chain_target;
 use crate::command::{Actor, RecordAccesses, ReportForwarding, SetForwarding, SignAudit};
 use crate::keys;
@@ -102,7 +102,7 @@ pub(super) fn report_forwarding(
             set_mark(&mut work.rows, owner, mark, *number)?;
         }
     }
-    forwarding.failure = command.failure.as_deref().map(|text| shown(text).to_owned());
+    forwarding.failure = command.failure.as_deref().map(|text| truncated(text).to_owned());
     work.rows.put_record(Space::Forwarding, keys::audit_head(owner), &forwarding)?;
     Ok(Outcome::Done)
 }

@@ -109,8 +109,8 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
     for token in query::tokens(&work.rows, org_id, app_id, None, usize::MAX)? {
         work.rows.delete(Space::EnrollmentToken, keys::token(org_id, &token.token_id))?;
     }
-    super::access::end_rules(work, org_id, app_id)?;
-    super::access::end_grants(work, org_id, Some(app_id))?;
+    super::access::delete_rules(work, org_id, app_id)?;
+    super::access::delete_grants(work, org_id, Some(app_id))?;
     cascade::delete_formation_rows(&mut work.rows, &keys::formation_range(org_id, app_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.formations = counters.formations.saturating_sub(1);

@@ -12,7 +12,7 @@ use crate::rejection::{Message, Verdict, decode_verdict, encode_verdict};
 use crate::space::{ReadError, Reader, Space};
 
 /// Maximum number of expired records that one entry purges. An entry adds at most one, so a backlog shrinks.
-const FORGOTTEN_PER_ENTRY_MAX: usize = 16;
+const PURGED_PER_ENTRY_MAX: usize = 16;
 
 /// The result of looking up a request's idempotency key.
 pub(super) enum IdempotencyLookup {
@@ -58,7 +58,7 @@ pub(super) fn look_up(
 ///
 /// Returns the result in the form that was stored, so that the first attempt and its retries get the same
 /// response. Before cluster version 8, that includes the frozen text of a rejection.
-pub(super) fn keep(
+pub(super) fn store(
     overlay: &mut Overlay<'_>,
     entry: &Entry,
     actor: &Actor,
@@ -68,7 +68,7 @@ pub(super) fn keep(
     let Some(Idempotency { key, request_digest }) = idempotency else {
         return Ok(verdict);
     };
-    if !is_kept(&verdict) || !key_is_valid(key) {
+    if !should_store(&verdict) || !key_is_valid(key) {
         return Ok(verdict);
     }
     let Some(settings) = query::settings(overlay)? else {
@@ -100,7 +100,7 @@ pub(super) fn keep(
 
 /// Purges records that expired at or after `from` and before `now`. Returns the time before which all
 /// records have been purged.
-pub(super) fn forget_expired(
+pub(super) fn purge_expired(
     overlay: &mut Overlay<'_>,
     from: u64,
     now: u64,
@@ -110,13 +110,13 @@ pub(super) fn forget_expired(
     let mut expired: Vec<Vec<u8>> = Vec::new();
     overlay.scan(Space::IdempotencyExpiry, &start, &end, false, &mut |key, _| {
         expired.push(key.to_vec());
-        expired.len() < FORGOTTEN_PER_ENTRY_MAX
+        expired.len() < PURGED_PER_ENTRY_MAX
     })?;
     let mut forgotten_before = now;
-    let more_may_follow = expired.len() == FORGOTTEN_PER_ENTRY_MAX;
+    let more_may_follow = expired.len() == PURGED_PER_ENTRY_MAX;
     for expiry in expired {
-        if let Some((time, answer)) = keys::idempotency_of_expiry(&expiry) {
-            overlay.delete(Space::Idempotency, answer.to_vec())?;
+        if let Some((time, record_key)) = keys::idempotency_of_expiry(&expiry) {
+            overlay.delete(Space::Idempotency, record_key.to_vec())?;
             if more_may_follow {
                 forgotten_before = time;
             }
@@ -132,7 +132,7 @@ fn key_is_valid(key: &str) -> bool {
 
 /// Whether a result is stored for retries. A temporary rejection isn't, because a retry may succeed. Neither
 /// is the rejection of a reused key, which must not overwrite the first request's result.
-fn is_kept(verdict: &Verdict) -> bool {
+fn should_store(verdict: &Verdict) -> bool {
     match verdict {
         Ok(_) => true,
         Err(rejection) => {

@@ -2,7 +2,7 @@
 
 use std::mem::discriminant;
 
-use super::work::{ApplyContext, Decided, found, reject, shown};
+use super::work::{ApplyContext, Decided, found, reject, truncated};
 use crate::command::{Actor, CancelJob, ReportJob, StartJob};
 use crate::ids::OrgId;
 use crate::keys;
@@ -55,7 +55,7 @@ pub(super) fn add(
         task,
         progress: JobProgress::default(),
         began_at: work.entry.now,
-        began_by: shown(&actor.principal).to_owned(),
+        began_by: truncated(&actor.principal).to_owned(),
         finished_at: None,
     };
     write(work, job, JobProgress::default())
@@ -112,7 +112,7 @@ fn write(work: &mut ApplyContext<'_>, mut job: Job, progress: JobProgress) -> De
             sequences.clear();
         }
     }
-    let message = progress.message.as_deref().map(|text| shown(text).to_owned());
+    let message = progress.message.as_deref().map(|text| truncated(text).to_owned());
     job.progress = JobProgress { message, ..progress };
     Ok(work.rows.put_record(Space::Job, keys::job(job.org_id.as_ref(), job.index), &job)?)
 }

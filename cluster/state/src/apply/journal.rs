@@ -89,7 +89,7 @@ fn append_document(
     let mut runs: Vec<EventRun> = Vec::new();
     let mut open = OpenDocument::open(work, org, &app_id, &document)?;
     if let Some(sender) = sender {
-        open.note_arrival(Arrival { at: work.entry.now, sender });
+        open.record_arrival(Arrival { at: work.entry.now, sender });
     }
     let sender = sender.filter(|_| batch.has_provenance);
     let received_from =
@@ -113,7 +113,7 @@ fn append_document(
             EventBody::Snapshot { heads, hashes, saved } => {
                 open.replace(work, &id(), heads, &hashes, &saved)?
             }
-            EventBody::Tombstone => open.bury(work, &id())?,
+            EventBody::Tombstone => open.add_tombstone(work, &id())?,
             EventBody::Extension { heads, deps, hashes, changes } => {
                 let change = StoredChange { hash: change_hash, bytes: changes };
                 open.extend(work, &id(), Extension { heads, deps, hashes, change })?

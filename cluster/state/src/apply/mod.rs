@@ -207,7 +207,7 @@ fn leader_work(
     let (verdict, effects) = match rejected {
         Some(message) => (Err(message.into()), Effects::default()),
         None => {
-            let parts = staging::named_by(&command);
+            let parts = staging::referenced_parts(&command);
             let decided =
                 attempt(overlay, entry, &actor.principal, |work| decide(work, actor, command))?;
             // A command rejected as unavailable is proposed again unchanged, and still needs its
@@ -215,7 +215,7 @@ fn leader_work(
             if let Err(rejection) = &decided.0
                 && rejection.kind() != RefusalKind::Unavailable
             {
-                staging::forget(overlay, parts)?;
+                staging::discard_parts(overlay, parts)?;
             }
             decided
         }
@@ -247,12 +247,12 @@ fn request(
         None => attempt(overlay, entry, &actor.principal, |work| decide(work, actor, command))?,
     };
     audit::record_request(overlay, &entry, actor, subject, &verdict)?;
-    let verdict = idempotency::keep(overlay, &entry, actor, idempotency, verdict)?;
+    let verdict = idempotency::store(overlay, &entry, actor, idempotency, verdict)?;
     Ok(Unrendered { verdict, index: entry.index, effects })
 }
 
 fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decided {
-    access::spend_approval(work, actor, &command)?;
+    access::consume_approval(work, actor, &command)?;
     match command {
         Command::ChangeAccess(change) => access::decide(work, actor, *change),
         Command::CreateOrganization(command) => organization::create(work, command),

@@ -27,7 +27,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -
         return reject(Message::OrganizationExists { org: org_id });
     }
     if version::current(&work.rows)? >= NAMES_FROM {
-        if let Some(other) = spelt_otherwise(work, &org_id)? {
+        if let Some(other) = find_case_variant(work, &org_id)? {
             return reject(Message::OrganizationDiffersInCase { other });
         }
         let (name, id) = (keys::organization_name(&org_id), org_id.as_str().as_bytes().to_vec());
@@ -76,7 +76,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) 
         work.rows.delete(Space::MeshId, keys::mesh_id(&formation.mesh_id))?;
         slots::free(&mut work.rows, &formation)?;
     }
-    super::access::end_grants(work, org, None)?;
+    super::access::delete_grants(work, org, None)?;
     cascade::delete_organization_rows(&mut work.rows, &keys::organization_range(org))?;
     work.rows.delete(Space::Organization, keys::organization(org))?;
     let name = keys::organization_name(org);
@@ -102,15 +102,15 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteOrganization) 
 
 /// Finds another organization whose ID differs only in case. Organizations from before version 6 aren't in
 /// the name index, so the common capitalizations are also checked.
-fn spelt_otherwise(work: &ApplyContext<'_>, org: &OrgId) -> Result<Option<String>, ReadError> {
+fn find_case_variant(work: &ApplyContext<'_>, org: &OrgId) -> Result<Option<String>, ReadError> {
     if let Some(id) = work.rows.get(Space::OrganizationName, &keys::organization_name(org))? {
         return Ok(Some(String::from_utf8_lossy(&id).into_owned()));
     }
-    let small = org.as_str().to_ascii_lowercase();
-    let mut letters = small.chars();
+    let lowercase = org.as_str().to_ascii_lowercase();
+    let mut letters = lowercase.chars();
     let first = letters.next().map(|letter| letter.to_ascii_uppercase());
     let capital: String = first.into_iter().chain(letters).collect();
-    for spelling in [small, org.as_str().to_ascii_uppercase(), capital] {
+    for spelling in [lowercase, org.as_str().to_ascii_uppercase(), capital] {
         if query::has_organization(&work.rows, &OrgId::from_trusted(&*spelling))? {
             return Ok(Some(spelling));
         }

@@ -158,18 +158,18 @@ impl<'v> Overlay<'v> {
         self.set(space, key, None)
     }
 
-    /// Deletes the first rows of a range. Before each row but the first, `go_on` gets the totals so
+    /// Deletes the first rows of a range. Before each row but the first, `should_continue` gets the totals so
     /// far and decides whether to continue.
     pub(super) fn delete_range(
         &mut self,
         space: Space,
         range: &KeyRange,
-        go_on: &dyn Fn(&Deleted) -> bool,
+        should_continue: &dyn Fn(&Deleted) -> bool,
     ) -> Result<Deleted, ReadError> {
         let mut deleted = Deleted::default();
         let mut rows = Vec::new();
         self.scan(space, &range.0, &range.1, false, &mut |key, value| {
-            if deleted.rows > 0 && !go_on(&deleted) {
+            if deleted.rows > 0 && !should_continue(&deleted) {
                 return false;
             }
             deleted.rows += 1;
@@ -239,8 +239,8 @@ impl<'v> Overlay<'v> {
             for (key, slot) in rows {
                 match slots.entry(key) {
                     Entry::Occupied(ours) => ours.into_mut().now = slot.now,
-                    Entry::Vacant(place) => {
-                        place.insert(slot);
+                    Entry::Vacant(vacant) => {
+                        vacant.insert(slot);
                     }
                 }
             }
@@ -319,24 +319,24 @@ impl Reader for Overlay<'_> {
         }
         let mut ours = self.ours(space, start, end, reverse).peekable();
         let before = |a: &[u8], b: &[u8]| if reverse { a > b } else { a < b };
-        let mut go_on = true;
+        let mut should_continue = true;
         self.base.scan(space, start, end, reverse, &mut |key, value| {
             while let Some((our_key, row)) = ours.next_if(|(our_key, _)| before(our_key, key)) {
                 if let Some(row) = row
                     && !visit(our_key, row)
                 {
-                    go_on = false;
+                    should_continue = false;
                     return false;
                 }
             }
-            go_on = match ours.next_if(|(our_key, _)| *our_key == key) {
+            should_continue = match ours.next_if(|(our_key, _)| *our_key == key) {
                 Some((our_key, Some(row))) => visit(our_key, row),
                 Some((_, None)) => true,
                 None => visit(key, value),
             };
-            go_on
+            should_continue
         })?;
-        if go_on {
+        if should_continue {
             for (our_key, row) in ours {
                 if let Some(row) = row
                     && !visit(our_key, row)

@@ -30,13 +30,13 @@ pub(super) fn remember(work: &mut ApplyContext<'_>, command: RememberPeers) -> D
         work.rows.put_record(Space::Peer, key, &peer)?;
     }
     if met_new {
-        forget_oldest(work, &org_id, &app_id)?;
+        evict_oldest(work, &org_id, &app_id)?;
     }
     Ok(Outcome::Done)
 }
 
 /// Evicts the oldest disconnected peers above the limit. Scans all peers, so it runs only when one is added.
-fn forget_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
+fn evict_oldest(work: &mut ApplyContext<'_>, org: &OrgId, app: &AppId) -> Decided<()> {
     let mut seen: Vec<(u64, String)> = Vec::new();
     let epoch = query::epoch(&work.rows)?.map(|current| current.epoch);
     let mut connected = 0;

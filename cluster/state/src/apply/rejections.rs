@@ -14,17 +14,17 @@ pub(super) fn record(work: &mut ApplyContext<'_>, command: RecordRefusals) -> De
     if count > REFUSALS_PER_COMMAND_MAX {
         return reject(Message::TooManyRejections { count });
     }
-    for refusal in command.refusals {
-        let chain = match refusal.org_id {
+    for record in command.refusals {
+        let chain = match record.org_id {
             Some(org) if query::has_organization(&work.rows, &org)? => Some(org),
             _ => None,
         };
         let new = NewEntry {
-            actor: &refusal.actor,
+            actor: &record.actor,
             action: AuditAction::Refused,
-            target: &refusal.target,
-            result: &refusal.code,
-            count: refusal.count.max(1),
+            target: &record.target,
+            result: &record.code,
+            count: record.count.max(1),
         };
         append(&mut work.rows, &work.entry, chain.as_ref(), new)?;
     }

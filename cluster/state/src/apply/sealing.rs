@@ -3,7 +3,7 @@
 
 use super::audit;
 use super::settings;
-use super::work::{ApplyContext, Decided, echo, found, reject, shown};
+use super::work::{ApplyContext, Decided, echo, found, reject, truncated};
 use crate::command::{
     Actor, BeginRewrap, ExportCredentials, REWRAP_LATE_WRITES_MS, REWRAP_ROWS_PER_SECOND,
     ReportKeys, RewrapSecrets, RewrappedRow,
@@ -25,7 +25,7 @@ pub(super) fn report(work: &mut ApplyContext<'_>, command: ReportKeys) -> Decide
     if names.len() > KEYS_PER_NODE_MAX {
         return reject(Message::TooManyKeys { max: KEYS_PER_NODE_MAX, count: names.len() });
     }
-    let names = names.iter().map(|name| shown(name).to_owned()).collect();
+    let names = names.iter().map(|name| truncated(name).to_owned()).collect();
     let record = NodeKeys { node, keys: names, reported_at: work.entry.now };
     work.rows.put_record(Space::NodeKeys, keys::node_keys(node), &record)?;
     Ok(Outcome::Done)
@@ -43,7 +43,7 @@ pub(super) fn begin(work: &mut ApplyContext<'_>, command: BeginRewrap) -> Decide
     settings::write(work, &ClusterSettings { key_check, ..settings })?;
     let rewrap = KeyRewrap {
         index: work.entry.index,
-        key: shown(&key).to_owned(),
+        key: truncated(&key).to_owned(),
         began_at: work.entry.now,
         rows_per_second,
         total,
@@ -71,16 +71,16 @@ pub(super) fn rewrap(
     actor: &Actor,
     command: RewrapSecrets,
 ) -> Decided {
-    let under_way = query::key_rewrap(&work.rows)?
+    let in_progress = query::key_rewrap(&work.rows)?
         .filter(|rewrap| rewrap.index == command.rewrap && rewrap.finished_at.is_none());
-    let Some(mut rewrap) = under_way else {
+    let Some(mut rewrap) = in_progress else {
         return reject(Message::StaleRewrap);
     };
     rewrap.looked_at += u64::from(command.looked_at);
     rewrap.found += command.rows.len() as u64;
     rewrap.failed += u64::from(command.failed);
     rewrap.failure =
-        rewrap.failure.or_else(|| command.failure.map(|failure| shown(&failure).to_owned()));
+        rewrap.failure.or_else(|| command.failure.map(|failure| truncated(&failure).to_owned()));
     for row in command.rows {
         rewrap.rewrapped += u64::from(replace(work, row)?);
     }

@@ -45,7 +45,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
     counters.sinks += 1;
     work.rows.put_record(Space::OrganizationCounters, keys::organization(&org_id), &counters)?;
     let mut cursor = Cursor::default();
-    cursors::place(&mut cursor, SeekTarget::Start(start), &counters)?;
+    cursors::set_position(&mut cursor, SeekTarget::Start(start), &counters)?;
     cursors::write(work, (&org_id, &sink_id), cursor)?;
     let mut sink = Sink {
         sink_id,
@@ -56,7 +56,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
         revision: work.entry.index,
         filter,
         order,
-        attempts_max: attempts_max.filter(|most| *most > 0),
+        attempts_max: attempts_max.filter(|attempts| *attempts > 0),
         halt: None,
         changed: None,
         name: None,
@@ -90,7 +90,7 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
     let mut sink = existing(work, &org_id, &sink_id)?;
     check_revision(expected_revision, sink.revision)?;
     if sink.enabled && (sink_type.is_some() || credentials.is_some() || filter.is_some()) {
-        sink_history::begin_anew(work, &sink)?;
+        sink_history::reset(work, &sink)?;
     }
     if let Some(sink_type) = sink_type {
         if sink_type.name() != sink.sink_type.name() {
@@ -111,7 +111,7 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
     }
     sink.order = order.or(sink.order);
     sink.unwrap_value = unwrap_value.or(sink.unwrap_value);
-    sink.attempts_max = attempts_max.or(sink.attempts_max).filter(|most| *most > 0);
+    sink.attempts_max = attempts_max.or(sink.attempts_max).filter(|attempts| *attempts > 0);
     match enabled {
         Some(true) if !sink.enabled => resume(work, sink),
         Some(false) if sink.enabled => halt(work, sink, HaltCause::Paused),
@@ -122,14 +122,14 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
 /// Re-enables a halted sink.
 pub(super) fn resume(work: &mut ApplyContext<'_>, sink: Sink) -> Decided {
     cursors::catch_up_with_trimming(work, &sink.org_id, &sink.sink_id)?;
-    sink_history::begin_anew(work, &sink)?;
+    sink_history::reset(work, &sink)?;
     write(work, Sink { enabled: true, halt: None, ..sink })
 }
 
 /// Stops delivery to a sink, which then no longer blocks journal trimming.
 pub(super) fn halt(work: &mut ApplyContext<'_>, sink: Sink, cause: HaltCause) -> Decided {
-    let is_noted = version::current(&work.rows)? >= DELIVERY_FROM;
-    let halt = is_noted.then_some(Halt { cause, since: work.entry.now });
+    let is_recorded = version::current(&work.rows)? >= DELIVERY_FROM;
+    let halt = is_recorded.then_some(Halt { cause, since: work.entry.now });
     write(work, Sink { enabled: false, halt, ..sink })
 }
 
@@ -139,10 +139,10 @@ pub(super) fn seek(work: &mut ApplyContext<'_>, command: &SeekSink) -> Decided {
     let sink = existing(work, org_id, sink_id)?;
     check_revision(*expected_revision, sink.revision)?;
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
-    cursors::place(&mut cursor, *to, &query::counters(&work.rows, org_id)?)?;
+    cursors::set_position(&mut cursor, *to, &query::counters(&work.rows, org_id)?)?;
     cursor.round = Some(work.entry.index);
     cursors::write(work, (org_id, sink_id), cursor)?;
-    sink_history::begin_anew(work, &sink)?;
+    sink_history::reset(work, &sink)?;
     write(work, sink)
 }
 
@@ -154,7 +154,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteSink) -> Decid
     for space in [Space::Sink, Space::SinkCredentials, Space::Cursor, Space::SinkHistory] {
         work.rows.delete(space, keys::sink(org_id, sink_id))?;
     }
-    cascade::delete_letters(&mut work.rows, &keys::letter_range(org_id, sink_id))?;
+    cascade::delete_dead_letters(&mut work.rows, &keys::letter_range(org_id, sink_id))?;
     let mut counters = query::counters(&work.rows, org_id)?;
     counters.sinks = counters.sinks.saturating_sub(1);
     work.rows.put_record(Space::OrganizationCounters, keys::organization(org_id), &counters)?;
@@ -175,12 +175,12 @@ fn rename(work: &ApplyContext<'_>, sink: &mut Sink, name: String) -> Decided<()>
     if name.len() > NAME_BYTES_MAX {
         return reject(Message::SinkNameLength { bytes: name.len() });
     }
-    let has_it = |other: &&Sink| {
+    let has_name = |other: &&Sink| {
         other.sink_id != sink.sink_id
             && other.name.as_ref().is_some_and(|taken| taken.eq_ignore_ascii_case(&name))
     };
     if let Some(other) =
-        query::sinks(&work.rows, &sink.org_id, None, usize::MAX)?.iter().find(has_it)
+        query::sinks(&work.rows, &sink.org_id, None, usize::MAX)?.iter().find(has_name)
     {
         return reject(Message::SinkNameTaken { sink: other.sink_id.clone(), name });
     }

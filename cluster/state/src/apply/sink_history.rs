@@ -9,7 +9,7 @@ use crate::record::{ATTEMPTS_KEPT, Attempt, Sink, Trouble};
 use crate::space::Space;
 
 /// Clears a sink's failure state after an operator has intervened.
-pub(super) fn begin_anew(work: &mut ApplyContext<'_>, sink: &Sink) -> Decided<()> {
+pub(super) fn reset(work: &mut ApplyContext<'_>, sink: &Sink) -> Decided<()> {
     if version::current(&work.rows)? < DELIVERY_FROM {
         return Ok(());
     }

@@ -33,7 +33,7 @@ pub(super) fn free(rows: &mut Overlay<'_>, formation: &Formation) -> Result<(), 
 }
 
 /// Assigns slots to existing formations, oldest first. Only for a cluster that has no slots yet.
-pub(super) fn give_all(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
+pub(super) fn assign_all(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
     let mut oldest = BTreeSet::new();
     let range = keys::whole_space();
     query::scan_records(rows, Space::Formation, &range, false, &mut |_, formation: Formation| {

@@ -16,10 +16,10 @@ use crate::space::{ReadError, Reader, Space};
 
 /// The first cluster version in which a rejected command deletes its staged parts. In earlier
 /// versions the parts stay until the next leader's first entry.
-const TAKEN_ALONG: u16 = 4;
+const CLEANUP_FROM: u16 = 4;
 
 /// Returns the keys of the parts that a command refers to.
-pub(super) fn named_by(command: &Command) -> Vec<Vec<u8>> {
+pub(super) fn referenced_parts(command: &Command) -> Vec<Vec<u8>> {
     let mut named = Vec::new();
     let mut add = |org, app, document, id, parts: u32| {
         let parts = 0..parts.min(STAGED_PARTS_MAX);
@@ -51,8 +51,8 @@ pub(super) fn named_by(command: &Command) -> Vec<Vec<u8>> {
 }
 
 /// Deletes the parts that a rejected command referred to. A retry stages them again.
-pub(super) fn forget(rows: &mut Overlay<'_>, parts: Vec<Vec<u8>>) -> Result<(), ReadError> {
-    if parts.is_empty() || version::current(rows)? < TAKEN_ALONG {
+pub(super) fn discard_parts(rows: &mut Overlay<'_>, parts: Vec<Vec<u8>>) -> Result<(), ReadError> {
+    if parts.is_empty() || version::current(rows)? < CLEANUP_FROM {
         return Ok(());
     }
     parts.into_iter().try_for_each(|key| rows.delete(Space::ChangePart, key))

@@ -80,9 +80,9 @@ impl ApplyContext<'_> {
     /// Returns the last-change metadata for records that this command writes; `None` while the cluster may
     /// include older builds, which don't record it.
     pub(super) fn last_change(&self) -> Result<Option<LastChange>, ReadError> {
-        let is_noted = version::current(&self.rows)? >= IDENTITY_FROM;
-        Ok(is_noted
-            .then(|| LastChange { by: shown(self.principal).to_owned(), at: self.entry.now }))
+        let is_recorded = version::current(&self.rows)? >= IDENTITY_FROM;
+        Ok(is_recorded
+            .then(|| LastChange { by: truncated(self.principal).to_owned(), at: self.entry.now }))
     }
 
     /// Returns the organization that contains a command's target.
@@ -117,15 +117,15 @@ pub(super) fn check_revision(expected: Option<u64>, revision: u64) -> Decided<()
 }
 
 /// Maximum number of bytes of a command's string that are echoed in a rejection or in the audit log.
-const SHOWN_BYTES_MAX: usize = 1024;
+const ECHOED_BYTES_MAX: usize = 1024;
 
 /// Truncates a string of arbitrary length so that it can be echoed.
-pub(super) fn shown(text: &str) -> &str {
-    let end = text.floor_char_boundary(SHOWN_BYTES_MAX.min(text.len()));
+pub(super) fn truncated(text: &str) -> &str {
+    let end = text.floor_char_boundary(ECHOED_BYTES_MAX.min(text.len()));
     text.get(..end).unwrap_or_default()
 }
 
 /// Copies an unvalidated string from a command into a [`Message`], truncating it if necessary.
 pub(super) fn echo(text: &str) -> String {
-    shown(text).to_owned()
+    truncated(text).to_owned()
 }

@@ -155,9 +155,9 @@ impl Command {
             | Command::ReportJob(_) => IDENTITY_FROM,
             Command::AppendChanges(c) => {
                 let names_sender = c.batches.iter().any(|batch| batch.sender.is_some());
-                let least = if names_sender { IDENTITY_FROM } else { FIRST_VERSION };
+                let minimum = if names_sender { IDENTITY_FROM } else { FIRST_VERSION };
                 let events = c.batches.iter().flat_map(|batch| &batch.events);
-                events.map(SequencedEvent::minimum_version).fold(least, u16::max)
+                events.map(SequencedEvent::minimum_version).fold(minimum, u16::max)
             }
             Command::RememberPeers(c) if c.peers.iter().any(|peer| peer.uncertified.is_some()) => {
                 PEAT_NODE_FROM

@@ -135,13 +135,13 @@ pub fn audit_number_at(
 pub fn founding_entry(reader: &dyn Reader, org: &OrgId) -> Result<Option<AuditEntry>, ReadError> {
     let Some(organization) = organization(reader, org)? else { return Ok(None) };
     let later = audit_number_at(reader, Some(org), organization.created_at + 1)?;
-    let mut founding = None;
+    let mut creation = None;
     scan_audit(reader, Some(org), 1..later, true, &mut |entry| {
-        founding = (entry.action == AuditAction::CreateOrganization && entry.result == "done")
+        creation = (entry.action == AuditAction::CreateOrganization && entry.result == "done")
             .then_some(entry);
-        founding.is_none()
+        creation.is_none()
     })?;
-    Ok(founding)
+    Ok(creation)
 }
 
 /// Returns the organizations that have a chain, deleted ones included. For background work only.

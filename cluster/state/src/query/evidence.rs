@@ -27,15 +27,17 @@ pub fn marked_entry(
 /// Returns the principal responsible for a device's admission, or `None` if it was not recorded.
 ///
 /// This is whoever created its token, made its formation open, or admitted its delegate. Otherwise it is
-/// `asked_by`, the principal that requested the first certificate.
+/// `requested_by`, the principal that requested the first certificate.
 pub fn admitted_by(
     reader: &dyn Reader,
     certificate: &Certificate,
-    asked_by: &str,
+    requested_by: &str,
 ) -> Result<Option<String>, ReadError> {
     let Certificate { org_id: org, app_id: app, .. } = certificate;
     Ok(match &certificate.grounds {
-        Grounds::Request | Grounds::Operator | Grounds::Provider(_) => Some(asked_by.to_owned()),
+        Grounds::Request | Grounds::Operator | Grounds::Provider(_) => {
+            Some(requested_by.to_owned())
+        }
         Grounds::Token(id) => token(reader, org, id)?.map(|token| token.created_by),
         Grounds::Open => marked_entry(reader, Some(org), AuditMark::Policy(app))?
             .map(|entry| entry.actor.principal),

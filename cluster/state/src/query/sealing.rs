@@ -40,7 +40,7 @@ pub fn scan_sealed(
     after: &[u8],
     visit: &mut dyn FnMut(SealedRow) -> bool,
 ) -> Result<(), ReadError> {
-    let mut go_on = true;
+    let mut should_continue = true;
     for &space in SEALED {
         let mut range = keys::whole_space();
         match after.split_first() {
@@ -51,15 +51,17 @@ pub fn scan_sealed(
         let mut failed = None;
         reader.scan(space, &range.0, &range.1, false, &mut |key, value| {
             match codec::decode_exact(value) {
-                Ok(secret) => go_on = visit(SealedRow { space, key: key.to_vec(), secret }),
+                Ok(secret) => {
+                    should_continue = visit(SealedRow { space, key: key.to_vec(), secret })
+                }
                 Err(reason) => failed = Some(super::corrupt(space, reason)),
             }
-            go_on && failed.is_none()
+            should_continue && failed.is_none()
         })?;
         if let Some(error) = failed {
             return Err(error);
         }
-        if !go_on {
+        if !should_continue {
             break;
         }
     }

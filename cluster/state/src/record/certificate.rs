@@ -168,8 +168,8 @@ const RENEWAL_PARTS: u64 = 3;
 /// Returns when a certificate is due for renewal, in Unix ms: after two thirds of its lifetime.
 /// `None` for a certificate that never expires.
 pub fn renew_after(issued_at: u64, expires_at: u64) -> Option<u64> {
-    let lasts = expires_at.checked_sub(issued_at).filter(|_| expires_at != 0)?;
-    Some(issued_at + lasts / RENEWAL_PARTS * RENEWAL_AFTER)
+    let lifetime = expires_at.checked_sub(issued_at).filter(|_| expires_at != 0)?;
+    Some(issued_at + lifetime / RENEWAL_PARTS * RENEWAL_AFTER)
 }
 
 /// A key that must not be trusted in a formation anymore.

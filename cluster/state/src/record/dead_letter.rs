@@ -13,9 +13,9 @@ pub const LETTER_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of bytes retained from a destination's response.
 pub const ANSWER_BYTES_MAX: usize = 1024;
 /// Maximum number of headers retained from a destination's response.
-const ANSWER_HEADERS_MAX: usize = 24;
+const RESPONSE_HEADERS_MAX: usize = 24;
 /// Maximum combined size in bytes of the retained header names and values.
-const ANSWER_HEADER_BYTES_MAX: usize = 1024;
+const RESPONSE_HEADER_BYTES_MAX: usize = 1024;
 
 /// Metadata of an event that was moved out of its sink's queue. The event is stored in a separate row.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -69,14 +69,14 @@ pub struct AnswerHeader {
 impl AnswerHeader {
     /// Keeps the first headers that fit into a dead letter. A header that is too long is skipped.
     pub fn bounded(headers: Vec<Self>) -> Vec<Self> {
-        let mut room = ANSWER_HEADER_BYTES_MAX;
+        let mut room = RESPONSE_HEADER_BYTES_MAX;
         let fitting = headers.into_iter().filter(|header| {
             let bytes = header.name.len() + header.value.as_ref().map_or(0, String::len);
             let left = room.checked_sub(bytes);
             room = left.unwrap_or(room);
             left.is_some()
         });
-        fitting.take(ANSWER_HEADERS_MAX).collect()
+        fitting.take(RESPONSE_HEADERS_MAX).collect()
     }
 }
 

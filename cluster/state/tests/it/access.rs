@@ -19,9 +19,9 @@ fn raise(cluster: &mut Cluster, version: u16) {
     cluster.done(Command::RaiseVersion(RaiseVersion { fence, version }));
 }
 
-fn refusal(cluster: &mut Cluster, command: Command) -> String {
+fn rejection(cluster: &mut Cluster, command: Command) -> String {
     match cluster.send(command).outcome {
-        Outcome::Refused(refusal) => refusal.code,
+        Outcome::Refused(rejection) => rejection.code,
         other => panic!("expected a rejection, got {other:?}"),
     }
 }
@@ -42,10 +42,10 @@ fn ids_that_differ_only_in_case_are_rejected_regardless_of_when_the_other_was_cr
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     cluster.done(make::create_organization("ACME"));
     raise(&mut cluster, ACCESS_FROM);
-    assert_eq!(refusal(&mut cluster, make::create_organization("Acme")), code::ALREADY_EXISTS);
+    assert_eq!(rejection(&mut cluster, make::create_organization("Acme")), code::ALREADY_EXISTS);
     cluster.done(make::create_organization("SouthWest"));
     let other = make::create_organization("southWEST");
-    assert_eq!(refusal(&mut cluster, other.clone()), code::ALREADY_EXISTS);
+    assert_eq!(rejection(&mut cluster, other.clone()), code::ALREADY_EXISTS);
     cluster.done(make::delete_organization("SouthWest"));
     cluster.done(other);
 }

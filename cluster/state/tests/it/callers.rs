@@ -46,7 +46,7 @@ fn sign_in(number: usize, proof_until: Option<u64>) -> ChangeAccess {
     })
 }
 
-fn ask(act: GuardedAct) -> ChangeAccess {
+fn request_approval(act: GuardedAct) -> ChangeAccess {
     ChangeAccess::RequestApproval { id: id("acme:A"), act, reason: "why".into() }
 }
 
@@ -86,7 +86,7 @@ pub(crate) fn story() -> Vec<ChangeAccess> {
         ChangeAccess::NoteTokenUse(id("acme:T")),
         ChangeAccess::NoteSessionUse(session_id(0)),
         rule(false),
-        ask(GuardedAct::LiftRule),
+        request_approval(GuardedAct::LiftRule),
         ChangeAccess::Approve(id("acme:A")),
         ChangeAccess::DeleteApproval(id("acme:A")),
         ChangeAccess::EndSession(session_id(0)),
@@ -115,7 +115,7 @@ fn prepared() -> Cluster {
 /// Returns `done` or the rejection code.
 fn by(cluster: &mut Cluster, principal: &str, command: impl Into<Command>) -> String {
     match cluster.send_envelope(&Envelope::new(make::actor(principal), command.into())).outcome {
-        Outcome::Refused(refusal) => refusal.code,
+        Outcome::Refused(rejection) => rejection.code,
         _ => "done".to_owned(),
     }
 }
@@ -124,7 +124,7 @@ fn by(cluster: &mut Cluster, principal: &str, command: impl Into<Command>) -> St
 fn every_access_change_needs_version_seven_and_all_but_usage_updates_are_audited() {
     let (mut old, mut cluster) = (Cluster::with_acme_at(IDENTITY_FROM - 1), Cluster::with_acme());
     for change in story() {
-        assert_eq!(old.refused(change.clone().into()), code::VERSION_NOT_ENABLED);
+        assert_eq!(old.rejected(change.clone().into()), code::VERSION_NOT_ENABLED);
         let entries = cluster.rows.of(Space::Audit).len();
         let principal = if matches!(change, ChangeAccess::Approve(_)) { "two" } else { "admin" };
         assert_eq!(by(&mut cluster, principal, change.clone()), "done", "{change:?}");
@@ -171,16 +171,16 @@ fn no_permission_outlives_its_provider_formation_or_organization() {
 fn users_of_an_organizations_provider_cannot_get_roles_outside_it() {
     let mut cluster = prepared();
     cluster.done(make::create_organization("other"));
-    for (role, place) in [
+    for (role, scope) in [
         (Role::PlatformAdmin, None),
         (Role::PlatformAdmin, Some("acme")),
         (Role::OrgAdmin, None),
         (Role::OrgAdmin, Some("other")),
     ] {
-        let grant = Grant { role, org_id: place.map(org), app_id: None };
+        let grant = Grant { role, org_id: scope.map(org), app_id: None };
         let change =
             ChangeAccess::GrantRole { grantee: Grantee::person(id("acme:login"), "one"), grant };
-        assert_eq!(cluster.refused(change.into()), code::INVALID_GRANT);
+        assert_eq!(cluster.rejected(change.into()), code::INVALID_GRANT);
     }
 }
 
@@ -189,14 +189,14 @@ fn provider_credential_is_single_use_even_after_it_is_purged() {
     let mut cluster = prepared();
     let until = Some(cluster.now + 60_000);
     cluster.done(sign_in(1, until).into());
-    assert_eq!(cluster.refused(sign_in(2, until).into()), code::PROOF_USED);
+    assert_eq!(cluster.rejected(sign_in(2, until).into()), code::PROOF_USED);
     cluster.now += 2 * SESSION_LIFE_MS;
     cluster.done(sign_in(3, None).into());
     assert_eq!(
         [Space::UsedProof, Space::Session].map(|space| cluster.rows.of(space).len()),
         [0, 1]
     );
-    assert_eq!(cluster.refused(sign_in(4, until).into()), code::PROOF_USED);
+    assert_eq!(cluster.rejected(sign_in(4, until).into()), code::PROOF_USED);
 }
 
 #[test]
@@ -235,7 +235,7 @@ fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action(
         eject: true,
         subject: None,
     };
-    let acts = [
+    let actions = [
         (GuardedAct::DeleteOrganization, make::delete_organization("acme"), "done"),
         (GuardedAct::ExportCredentials(app_id.clone()), Command::ExportCredentials(export), "done"),
         (
@@ -245,10 +245,10 @@ fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action(
         ),
         (GuardedAct::LiftRule, rule(false).into(), "done"),
     ];
-    for (act, command, result) in &acts {
+    for (act, command, result) in &actions {
         let cluster = &mut prepared();
         cluster.done(rule(true).into());
-        assert_eq!(by(cluster, "one (sso)", ask(act.clone())), "done");
+        assert_eq!(by(cluster, "one (sso)", request_approval(act.clone())), "done");
         assert_eq!(
             by(cluster, "one (card)", ChangeAccess::Approve(id("acme:A"))),
             code::OWN_REQUEST
@@ -256,7 +256,7 @@ fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action(
         assert_eq!(by(cluster, "one (sso)", command.clone()), code::APPROVAL_REQUIRED);
         assert_eq!(by(cluster, "two (sso)", ChangeAccess::Approve(id("acme:A"))), "done");
         assert_eq!(by(cluster, "two (sso)", command.clone()), code::APPROVAL_REQUIRED);
-        for (_, other, _) in acts.iter().filter(|other| other.0 != *act) {
+        for (_, other, _) in actions.iter().filter(|other| other.0 != *act) {
             assert_eq!(by(cluster, "one (sso)", other.clone()), code::APPROVAL_REQUIRED);
         }
         let late = &mut Cluster { now: cluster.now + APPROVAL_LIFE_MS, ..cluster.clone() };

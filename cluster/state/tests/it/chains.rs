@@ -23,7 +23,7 @@ fn organization_row_holds_its_chain_head() {
     assert_eq!(end(&cluster), (false, 1));
     cluster.done(make::create_formation("acme", "alpha", "00000001"));
     cluster.done(make::rename_organization("acme", "New"));
-    cluster.refused(make::create_organization("acme"));
+    cluster.rejected(make::create_organization("acme"));
     assert_eq!(end(&cluster), (false, 4));
 }
 

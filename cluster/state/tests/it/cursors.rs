@@ -109,7 +109,7 @@ fn trimming_stops_before_what_an_enabled_sink_has_not_acknowledged() {
     let mut cluster = journalled(5);
     commit(&mut cluster, 3, &[(5, 5)]);
     let before = cluster.rows.clone();
-    assert_eq!(cluster.refused(make::trim(cluster.fence(), "acme", 4)), "journal_in_use");
+    assert_eq!(cluster.rejected(make::trim(cluster.fence(), "acme", 4)), "journal_in_use");
     assert_eq!(cluster.rows, before);
     cluster.done(make::trim(cluster.fence(), "acme", 3));
     let bounds = query::journal_bounds(&cluster.rows, &org("acme")).unwrap();

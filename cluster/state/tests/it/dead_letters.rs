@@ -89,7 +89,7 @@ fn dead_letters_are_rejected_again_delivered_redriven_and_discarded() {
     );
     let entries = query::audit_entries(&cluster.rows, Some(&org("acme")), None, 1).unwrap();
     assert_eq!(entries[0].target, "sink/acme/S1: the unit is gone");
-    assert_eq!(cluster.refused(make::discard(all(), " ")), code::INVALID_REASON);
+    assert_eq!(cluster.rejected(make::discard(all(), " ")), code::INVALID_REASON);
     assert_eq!(cluster.done(make::discard(all(), "over")).outcome, Outcome::Letters(1));
     assert_eq!(cursor(&cluster).letters, None);
     assert!(cluster.rows.of(Space::LetterEvent).is_empty());
@@ -146,7 +146,7 @@ fn full_sink_dead_letters_nothing_and_events_missed_while_paused_are_recorded() 
     cluster.rows.0.insert((Space::Cursor, key), peat_gateway_state::codec::encode(&stored));
     let report = LetterReport { set_aside: vec![refused(7, 1, "x")], ..report() };
     let command = make::settle(cluster.fence(), report);
-    assert_eq!(cluster.refused(command), code::DEAD_LETTERS_FULL);
+    assert_eq!(cluster.rejected(command), code::DEAD_LETTERS_FULL);
     assert_eq!(cursor(&cluster).acknowledged, 0);
 }
 

@@ -45,7 +45,7 @@ fn progress_from_before_a_seek_does_not_undo_the_seek() {
     cluster.done(make::trim(cluster.fence(), "acme", 3));
     for outside in [0, 3, 11, u64::MAX] {
         assert_eq!(
-            cluster.refused(make::seek(SeekTarget::Sequence(outside))),
+            cluster.rejected(make::seek(SeekTarget::Sequence(outside))),
             code::INVALID_POSITION
         );
     }
@@ -59,7 +59,7 @@ fn sink_catching_up_by_content_retains_only_the_journal_after_its_documents() {
     cluster.done(make::trim(cluster.fence(), "acme", 9));
     let batch = make::batch("alpha", "a", vec![make::change("late", &[])]);
     cluster.done(make::append(cluster.fence(), "acme", vec![batch]));
-    assert_eq!(cluster.refused(make::trim(cluster.fence(), "acme", 10)), code::JOURNAL_IN_USE);
+    assert_eq!(cluster.rejected(make::trim(cluster.fence(), "acme", 10)), code::JOURNAL_IN_USE);
     assert_eq!(changed_after(&cluster, 0, 2), ["8:b", "9:c"]);
     assert_eq!(changed_after(&cluster, 9, 2), ["10:a"]);
     report(&mut cluster, SinkNews::CatchesUp(10));
@@ -95,7 +95,7 @@ fn sink_suspended_at_its_dead_letter_limit_resumes_after_a_discard() {
     cluster.done(halt.clone());
     assert!(!sink(&cluster).enabled);
     cluster.done(make::discard(LetterChoice::default(), "over"));
-    assert_eq!(cluster.refused(halt), code::PRECONDITION_FAILED, "the report's revision is stale");
+    assert_eq!(cluster.rejected(halt), code::PRECONDITION_FAILED, "the report's revision is stale");
     assert_eq!((sink(&cluster).enabled, sink(&cluster).halt), (true, None));
 }
 

@@ -272,16 +272,16 @@ fn compaction_that_covers_nothing_new_or_too_much_is_rejected() {
     append(&mut cluster, vec![make::change("1", &[])]);
     let saved = || SavedForm::Inline(b"saved".to_vec());
     for through in [0, 2, u64::MAX] {
-        assert_eq!(cluster.refused(compact(&cluster, "a", through, saved())), "stale_compaction");
+        assert_eq!(cluster.rejected(compact(&cluster, "a", through, saved())), "stale_compaction");
     }
     cluster.done(compact(&cluster, "a", 1, saved()));
-    assert_eq!(cluster.refused(compact(&cluster, "a", 1, saved())), "stale_compaction");
-    assert_eq!(cluster.refused(compact(&cluster, "b", 1, saved())), "document_not_found");
+    assert_eq!(cluster.rejected(compact(&cluster, "a", 1, saved())), "stale_compaction");
+    assert_eq!(cluster.rejected(compact(&cluster, "b", 1, saved())), "document_not_found");
     append(&mut cluster, vec![make::change("2", &["1"])]);
     let empty = SavedForm::Inline(Vec::new());
-    assert_eq!(cluster.refused(compact(&cluster, "a", 2, empty)), "invalid_saved_form");
+    assert_eq!(cluster.rejected(compact(&cluster, "a", 2, empty)), "invalid_saved_form");
     append(&mut cluster, vec![make::tombstone("t")]);
-    assert_eq!(cluster.refused(compact(&cluster, "a", 2, saved())), "document_deleted");
+    assert_eq!(cluster.rejected(compact(&cluster, "a", 2, saved())), "document_deleted");
 }
 
 #[test]

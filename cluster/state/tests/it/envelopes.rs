@@ -54,12 +54,12 @@ fn mutated_envelopes_never_panic_and_keep_the_state_hash_correct() {
             let (_, command) = &commands[rng.usize(..commands.len())];
             let mut bytes = codec::encode(&Envelope::new(make::actor("admin"), command.clone()));
             for _ in 0..rng.usize(..4) {
-                let place = rng.usize(..bytes.len());
+                let offset = rng.usize(..bytes.len());
                 match rng.usize(..4) {
-                    0 => bytes[place] = rng.u8(..),
-                    1 => bytes[place] ^= 1 << rng.usize(..8),
-                    2 => bytes.truncate(place),
-                    _ => bytes.insert(place, rng.u8(..)),
+                    0 => bytes[offset] = rng.u8(..),
+                    1 => bytes[offset] ^= 1 << rng.usize(..8),
+                    2 => bytes.truncate(offset),
+                    _ => bytes.insert(offset, rng.u8(..)),
                 }
                 if bytes.is_empty() {
                     break;
@@ -83,9 +83,9 @@ fn an_unknown_command_or_newer_version_stops_the_node() {
     // The command's number (2) is the fourth field's first item.
     let mut unknown = codec::encode(&Envelope::new(make::actor("admin"), command()));
     let payload = codec::encode::<Command>(&command());
-    let place = unknown.len() - payload.len() + 1;
-    assert_eq!(unknown[place], 2);
-    unknown.splice(place..=place, [0x18, 200]);
+    let offset = unknown.len() - payload.len() + 1;
+    assert_eq!(unknown[offset], 2);
+    unknown.splice(offset..=offset, [0x18, 200]);
     for bytes in [codec::encode(&newer), trailing, unknown, Vec::new()] {
         let index = cluster.next_index();
         let error = cluster.apply_bytes(bytes).unwrap_err();

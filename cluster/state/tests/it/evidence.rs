@@ -130,7 +130,7 @@ fn checkpoint_signing_key_is_never_replaced() {
     let mut cluster = Cluster::with_acme();
     let [_, sign, ..] = of_acme(&cluster);
     cluster.done(sign.clone());
-    assert_eq!(cluster.refused(sign), "already_exists");
+    assert_eq!(cluster.rejected(sign), "already_exists");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn canceled_job_stays_canceled_and_old_jobs_are_evicted() {
     for _ in 0..=JOBS_KEPT {
         cluster.done(Command::StartJob(StartJob::Verify(Some(org("acme")))));
         let [.., start, cancel, late_report] = of_acme(&cluster);
-        assert_eq!(cluster.refused(start), "already_exists");
+        assert_eq!(cluster.rejected(start), "already_exists");
         cluster.done(cancel);
         cluster.done(late_report);
     }

@@ -24,7 +24,7 @@ fn send(
 
 fn code(applied: &Applied) -> &str {
     match &applied.outcome {
-        Outcome::Refused(refusal) => &refusal.code,
+        Outcome::Refused(rejection) => &rejection.code,
         _ => "done",
     }
 }

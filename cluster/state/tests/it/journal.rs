@@ -12,10 +12,10 @@ use crate::support::make::{self, app, doc, hash, org};
 fn sequences(cluster: &Cluster) -> Vec<(u64, String, u64)> {
     let events = query::journal_events(&cluster.rows, &org("acme"), 0, 1000, 1 << 20)
         .expect("rows are read");
-    let shown = |event: query::JournalledEvent| {
+    let summarize = |event: query::JournalledEvent| {
         (event.sequence, event.event.document.to_string(), event.event.document_sequence)
     };
-    events.into_iter().map(shown).collect()
+    events.into_iter().map(summarize).collect()
 }
 
 fn append(cluster: &mut Cluster, batches: Vec<DocumentBatch>) -> Outcome {
@@ -69,10 +69,10 @@ fn events_can_be_read_starting_at_any_sequence() {
     for batches in [first, second] {
         cluster.done(make::append(cluster.fence(), "acme", batches));
     }
-    let whole = [("a", "a1"), ("a", "a2"), ("b", "b1"), ("b", "s"), ("a", "a3"), ("a", "a4")];
-    let whole = whole.into_iter().chain([("a", "a5"), ("b", "b2"), ("b", "b3")]);
-    let whole: Vec<_> = whole.chain([("c", "c1"), ("c", "t")]).collect();
-    for after in 0..=whole.len() {
+    let all = [("a", "a1"), ("a", "a2"), ("b", "b1"), ("b", "s"), ("a", "a3"), ("a", "a4")];
+    let all = all.into_iter().chain([("a", "a5"), ("b", "b2"), ("b", "b3")]);
+    let all: Vec<_> = all.chain([("c", "c1"), ("c", "t")]).collect();
+    for after in 0..=all.len() {
         let rest = query::journal_events(&cluster.rows, &org("acme"), after as u64, 99, 1 << 20);
         let rest = rest.expect("rows are read");
         let found = rest.iter().map(|found| {
@@ -81,7 +81,7 @@ fn events_can_be_read_starting_at_any_sequence() {
             assert_eq!(event.event_id, id);
             (found.sequence, event.document.to_string(), event.change_hash)
         });
-        let expected = (1..).zip(&whole).skip(after).map(|(sequence, (document, name))| {
+        let expected = (1..).zip(&all).skip(after).map(|(sequence, (document, name))| {
             let hash = if *name == "s" { make::sha256(&hash(name).0) } else { hash(name) };
             (sequence, (*document).to_owned(), hash)
         });
@@ -116,8 +116,8 @@ fn missing_ancestor_rejects_the_whole_command() {
             make::batch("alpha", "b", vec![make::change("b2", &["b1"])]),
         ],
     );
-    let Outcome::Refused(refusal) = outcome else { panic!("{outcome:?}") };
-    assert_eq!(refusal.code, "missing_ancestor");
+    let Outcome::Refused(rejection) = outcome else { panic!("{outcome:?}") };
+    assert_eq!(rejection.code, "missing_ancestor");
     assert_eq!(cluster.rows, before);
 }
 
@@ -128,7 +128,9 @@ fn change_cannot_depend_on_itself_or_on_another_document() {
     for (document, event) in [("a", make::change("x", &["x"])), ("b", make::change("b1", &["a1"]))]
     {
         let outcome = append(&mut cluster, vec![make::batch("alpha", document, vec![event])]);
-        assert!(matches!(outcome, Outcome::Refused(refusal) if refusal.code == "missing_ancestor"));
+        assert!(
+            matches!(outcome, Outcome::Refused(rejection) if rejection.code == "missing_ancestor")
+        );
     }
 }
 
@@ -144,7 +146,7 @@ fn full_journal_rejects_new_events_and_accepts_duplicates() {
     let before = cluster.rows.clone();
     let outcome =
         append(&mut cluster, vec![make::batch("alpha", "a", vec![make::change("a2", &["a1"])])]);
-    assert!(matches!(outcome, Outcome::Refused(refusal) if refusal.code == "journal_full"));
+    assert!(matches!(outcome, Outcome::Refused(rejection) if rejection.code == "journal_full"));
     assert_eq!(cluster.rows, before);
     assert_eq!(append(&mut cluster, first()), Outcome::Appended { first: 0, last: 0, known: 1 });
 }
@@ -158,7 +160,7 @@ fn document_quota_counts_deleted_documents_and_exempts_known_ones() {
     let outcome =
         append(&mut cluster, vec![make::batch("alpha", "b", vec![make::change("b", &[])])]);
     assert!(
-        matches!(outcome, Outcome::Refused(refusal) if refusal.code == "document_quota_exceeded")
+        matches!(outcome, Outcome::Refused(rejection) if rejection.code == "document_quota_exceeded")
     );
     // A batch without events doesn't create a document.
     let outcome = append(&mut cluster, vec![make::batch("alpha", "c", vec![])]);
@@ -198,9 +200,9 @@ fn staged(event: SequencedEvent) -> Vec<DocumentBatch> {
 fn staged_event_is_journaled_like_an_inline_one_and_its_parts_are_deleted() {
     let mut cluster = Cluster::with_acme();
     let event = make::change("large", &[]);
-    let place = stage(&mut cluster, &codec::encode(&event), 10);
+    let parts_ref = stage(&mut cluster, &codec::encode(&event), 10);
     assert!(cluster.rows.of(Space::ChangePart).len() > 2);
-    let outcome = append(&mut cluster, staged(place.clone()));
+    let outcome = append(&mut cluster, staged(parts_ref.clone()));
     assert_eq!(outcome, Outcome::Appended { first: 1, last: 1, known: 0 });
     assert!(cluster.rows.of(Space::ChangePart).is_empty());
 
@@ -209,8 +211,8 @@ fn staged_event_is_journaled_like_an_inline_one_and_its_parts_are_deleted() {
     for space in [Space::Journal, Space::DocumentChange, Space::ChangeIndex, Space::Document] {
         assert_eq!(cluster.rows.of(space), inline.rows.of(space));
     }
-    let outcome = append(&mut cluster, staged(place));
-    assert!(matches!(outcome, Outcome::Refused(refusal) if refusal.code == "missing_part"));
+    let outcome = append(&mut cluster, staged(parts_ref));
+    assert!(matches!(outcome, Outcome::Refused(rejection) if rejection.code == "missing_part"));
 }
 
 #[test]
@@ -222,11 +224,11 @@ fn invalid_staged_bytes_are_rejected() {
     let none = SequencedEvent::Staged { id, parts: 0 };
     let many = SequencedEvent::Staged { id, parts: u32::MAX };
     let before = cluster.rows.without(&[Space::ChangePart]);
-    for place in [junk, short, none, many] {
+    for parts_ref in [junk, short, none, many] {
         stage(&mut cluster, b"no event", 3);
-        let outcome = append(&mut cluster, staged(place));
+        let outcome = append(&mut cluster, staged(parts_ref));
         assert!(
-            matches!(&outcome, Outcome::Refused(refusal) if refusal.code == "invalid_staged_bytes"),
+            matches!(&outcome, Outcome::Refused(rejection) if rejection.code == "invalid_staged_bytes"),
             "{outcome:?}"
         );
     }
@@ -237,18 +239,18 @@ fn invalid_staged_bytes_are_rejected() {
 fn staged_event_newer_than_the_cluster_is_rejected() {
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     let event = codec::encode(&make::extension("x", &[]));
-    let place = stage(&mut cluster, &event, 10);
-    let outcome = append(&mut cluster, staged(place));
+    let parts_ref = stage(&mut cluster, &event, 10);
+    let outcome = append(&mut cluster, staged(parts_ref));
     // The rejection is the same as from a build that doesn't support this kind of event.
-    let Outcome::Refused(refusal) = outcome else { panic!("{outcome:?}") };
-    assert_eq!(refusal.code, "invalid_staged_bytes");
-    assert!(refusal.detail.contains("needs cluster version 5"), "{}", refusal.detail);
+    let Outcome::Refused(rejection) = outcome else { panic!("{outcome:?}") };
+    assert_eq!(rejection.code, "invalid_staged_bytes");
+    assert!(rejection.detail.contains("needs cluster version 5"), "{}", rejection.detail);
     assert!(cluster.rows.of(Space::ChangePart).is_empty());
 
     let fence = cluster.fence();
     cluster.done(Command::RaiseVersion(RaiseVersion { fence, version: 5 }));
-    let place = stage(&mut cluster, &event, 10);
-    let outcome = append(&mut cluster, staged(place));
+    let parts_ref = stage(&mut cluster, &event, 10);
+    let outcome = append(&mut cluster, staged(parts_ref));
     assert_eq!(outcome, Outcome::Appended { first: 1, last: 1, known: 0 });
 }
 
@@ -273,11 +275,11 @@ fn staged_parts_are_kept_until_a_full_journal_has_space() {
         make::set_quotas("acme", QuotaChanges { max_journal_bytes, ..QuotaChanges::default() })
     };
     cluster.done(max_journal_bytes(1));
-    let place = stage(&mut cluster, &codec::encode(&make::change("large", &["a1"])), 10);
-    let outcome = append(&mut cluster, staged(place.clone()));
-    assert!(matches!(outcome, Outcome::Refused(refusal) if refusal.code == "journal_full"));
+    let parts_ref = stage(&mut cluster, &codec::encode(&make::change("large", &["a1"])), 10);
+    let outcome = append(&mut cluster, staged(parts_ref.clone()));
+    assert!(matches!(outcome, Outcome::Refused(rejection) if rejection.code == "journal_full"));
     cluster.done(max_journal_bytes(1 << 20));
-    let outcome = append(&mut cluster, staged(place));
+    let outcome = append(&mut cluster, staged(parts_ref));
     assert_eq!(outcome, Outcome::Appended { first: 2, last: 2, known: 0 });
 }
 
@@ -285,11 +287,11 @@ fn staged_parts_are_kept_until_a_full_journal_has_space() {
 fn staged_bytes_over_the_limit_are_rejected() {
     let mut cluster = Cluster::with_acme();
     let bytes = vec![7; STAGED_BYTES_MAX + 1];
-    let place = stage(&mut cluster, &bytes, PART_BYTES_MAX);
-    let outcome = append(&mut cluster, staged(place));
-    let Outcome::Refused(refusal) = outcome else { panic!("{outcome:?}") };
-    assert_eq!(refusal.code, "invalid_staged_bytes");
-    assert!(refusal.detail.contains("more than"), "{}", refusal.detail);
+    let parts_ref = stage(&mut cluster, &bytes, PART_BYTES_MAX);
+    let outcome = append(&mut cluster, staged(parts_ref));
+    let Outcome::Refused(rejection) = outcome else { panic!("{outcome:?}") };
+    assert_eq!(rejection.code, "invalid_staged_bytes");
+    assert!(rejection.detail.contains("more than"), "{}", rejection.detail);
 }
 
 #[test]
@@ -306,14 +308,14 @@ fn command_from_an_older_epoch_or_term_is_rejected() {
     let old = cluster.fence();
     cluster.term = 2;
     let events = || vec![make::batch("alpha", "a", vec![make::change("a1", &[])])];
-    assert_eq!(cluster.refused(make::append(old, "acme", events())), "stale_term");
+    assert_eq!(cluster.rejected(make::append(old, "acme", events())), "stale_term");
     cluster.claim();
     let before = cluster.rows.clone();
-    assert_eq!(cluster.refused(make::append(old, "acme", events())), "stale_term");
+    assert_eq!(cluster.rejected(make::append(old, "acme", events())), "stale_term");
     let mixed = Fence { term: 2, epoch: old.epoch };
-    assert_eq!(cluster.refused(make::append(mixed, "acme", events())), "stale_epoch");
+    assert_eq!(cluster.rejected(make::append(mixed, "acme", events())), "stale_epoch");
     let none = Fence { term: 2, epoch: None };
-    assert_eq!(cluster.refused(make::append(none, "acme", events())), "stale_epoch");
+    assert_eq!(cluster.rejected(make::append(none, "acme", events())), "stale_epoch");
     assert_eq!(cluster.rows, before);
     cluster.done(make::append(cluster.fence(), "acme", events()));
 }
@@ -323,7 +325,7 @@ fn claim_with_a_stale_term_is_rejected_and_writes_no_entry() {
     let mut cluster = Cluster::new();
     let before = cluster.rows.clone();
     let claim = ClaimEpoch { term: 9, node: peat_gateway_state::ids::NodeId(1) };
-    assert_eq!(cluster.refused(Command::ClaimEpoch(claim)), "stale_term");
+    assert_eq!(cluster.rejected(Command::ClaimEpoch(claim)), "stale_term");
     assert_eq!(cluster.rows, before);
 }
 

@@ -65,8 +65,8 @@ fn parts_of_keys_are_read_back() {
     let indexed = keys::change_index(&keys::document(&org, &app, &doc), &hash("c"));
     assert_eq!(keys::change_hash(&indexed), Some(hash("c")));
     let expiry = keys::idempotency_expiry(5, "admin", "k");
-    let answer = keys::idempotency("admin", "k");
-    assert_eq!(keys::idempotency_of_expiry(&expiry), Some((5, answer.as_slice())));
+    let record_key = keys::idempotency("admin", "k");
+    assert_eq!(keys::idempotency_of_expiry(&expiry), Some((5, record_key.as_slice())));
 }
 
 #[test]

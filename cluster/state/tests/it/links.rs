@@ -31,16 +31,16 @@ fn cluster_version_seven_rejects_the_fields_for_peat_node() {
     let mut cluster = Cluster::with_acme_at(7);
     let peers = vec![Peer { uncertified: Some(true), ..make::peer(1, cluster.now) }];
     let remember = make::remember(cluster.fence(), "acme", "alpha", peers);
-    assert_eq!(cluster.refused(remember), code::VERSION_NOT_ENABLED);
+    assert_eq!(cluster.rejected(remember), code::VERSION_NOT_ENABLED);
     let unwrapping = UpdateSink { unwrap_value: Some(true), ..make::sink_change("acme", "S1") };
-    assert_eq!(cluster.refused(Command::UpdateSink(unwrapping)), code::VERSION_NOT_ENABLED);
+    assert_eq!(cluster.rejected(Command::UpdateSink(unwrapping)), code::VERSION_NOT_ENABLED);
 }
 
 #[test]
 fn a_cluster_of_version_six_stores_no_link_no_name_and_no_author() {
     let mut cluster = Cluster::with_acme_at(6);
-    assert_eq!(cluster.refused(connect(&cluster, 0..1)), code::VERSION_NOT_ENABLED);
+    assert_eq!(cluster.rejected(connect(&cluster, 0..1)), code::VERSION_NOT_ENABLED);
     let named = UpdateSink { name: Some("orders".into()), ..make::sink_change("acme", "S1") };
-    assert_eq!(cluster.refused(Command::UpdateSink(named)), code::VERSION_NOT_ENABLED);
+    assert_eq!(cluster.rejected(Command::UpdateSink(named)), code::VERSION_NOT_ENABLED);
     assert_eq!(query::organization(&cluster.rows, &org("acme")).unwrap().unwrap().changed, None);
 }

@@ -58,7 +58,7 @@ fn a_removed_id_is_kept_and_never_added_again() {
         MembershipChange::Update(make::member_record(9)),
     ] {
         let before = cluster.rows.of(Space::Audit).len();
-        assert_eq!(cluster.refused(record(&cluster, change)), code::NODE_REMOVED);
+        assert_eq!(cluster.rejected(record(&cluster, change)), code::NODE_REMOVED);
         assert_eq!(cluster.rows.of(Space::Audit).len(), before);
     }
     cluster.now += 60_000;
@@ -73,6 +73,6 @@ fn deposed_leader_cannot_record_a_membership_change() {
     let late = record(&cluster, make::removal(9));
     let claimed = cluster.send(Command::ClaimEpoch(ClaimEpoch { term: 1, node: NodeId(8) }));
     assert!(matches!(claimed.outcome, Outcome::EpochClaimed(_)));
-    assert_eq!(cluster.refused(late), code::STALE_EPOCH);
+    assert_eq!(cluster.rejected(late), code::STALE_EPOCH);
     assert!(query::removed_nodes(&cluster.rows).unwrap().is_empty());
 }

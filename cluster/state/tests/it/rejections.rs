@@ -264,7 +264,7 @@ fn leader_work(fence: Fence) -> Vec<Case> {
 }
 
 /// Codes that need a dedicated state, grouped by the files that test them.
-const SHOWN_ELSEWHERE: &[&str] = &[
+const COVERED_ELSEWHERE: &[&str] = &[
     // enrollment/mod.rs
     code::ENROLLMENT_QUOTA_EXCEEDED,
     code::TOO_MANY_REQUESTS,
@@ -294,27 +294,27 @@ const SHOWN_ELSEWHERE: &[&str] = &[
 #[test]
 fn every_code_is_returned_and_a_rejection_writes_only_its_audit_entry() {
     let cluster = prepared();
-    let mut shown: BTreeSet<&str> = SHOWN_ELSEWHERE.iter().copied().collect();
+    let mut covered: BTreeSet<&str> = COVERED_ELSEWHERE.iter().copied().collect();
     let cases =
         [requests(), stale_revisions(), leader_work(cluster.fence()), enrollment::cases()].concat();
     for (code, kind, command) in cases {
         let mut cluster = cluster.clone();
         let before = cluster.rows.clone();
         let applied = cluster.send(command.clone());
-        let Outcome::Refused(refusal) = &applied.outcome else {
+        let Outcome::Refused(rejection) = &applied.outcome else {
             panic!("{command:?} was not rejected with {code}")
         };
-        assert_eq!((refusal.code.as_str(), refusal.kind), (code, kind), "{refusal:?}");
-        assert!(!refusal.detail.is_empty() && !refusal.detail.ends_with('.'), "{refusal:?}");
+        assert_eq!((rejection.code.as_str(), rejection.kind), (code, kind), "{rejection:?}");
+        assert!(!rejection.detail.is_empty() && !rejection.detail.ends_with('.'), "{rejection:?}");
         let trace = [Space::Audit, Space::AuditHead];
         assert_eq!(cluster.rows.without(&trace), before.without(&trace), "{command:?}");
         let entries = usize::from(!command.is_leader_work());
         let written = cluster.rows.of(Space::Audit).len() - before.of(Space::Audit).len();
         assert_eq!(written, entries, "{command:?}");
-        shown.insert(code);
+        covered.insert(code);
     }
     let all: BTreeSet<&str> = code::ALL.iter().copied().collect();
-    assert_eq!(shown, all);
+    assert_eq!(covered, all);
 }
 
 #[test]
@@ -322,13 +322,13 @@ fn requests_are_rejected_before_the_cluster_is_initialized() {
     let mut cluster = Cluster::empty();
     let envelope = Envelope::new(make::actor("admin"), make::create_organization("acme"));
     let applied = cluster.send_envelope(&envelope);
-    let Outcome::Refused(refusal) = applied.outcome else { panic!("{applied:?}") };
-    assert_eq!((refusal.code.as_str(), refusal.kind), (code::NOT_INITIALIZED, Unavailable));
+    let Outcome::Refused(rejection) = applied.outcome else { panic!("{applied:?}") };
+    assert_eq!((rejection.code.as_str(), rejection.kind), (code::NOT_INITIALIZED, Unavailable));
     assert!(cluster.rows.of(Space::Organization).is_empty());
 
     cluster.claim();
     let record = make::record_membership(cluster.fence(), make::removal(9));
-    assert_eq!(cluster.refused(Command::RecordMembership(record)), code::NOT_INITIALIZED);
+    assert_eq!(cluster.rejected(Command::RecordMembership(record)), code::NOT_INITIALIZED);
     assert!(cluster.rows.of(Space::RemovedNode).is_empty());
 }
 

@@ -20,12 +20,12 @@ fn results(cluster: &Cluster, chain: Option<&str>) -> Vec<(AuditAction, String, 
 fn every_request_has_one_entry_in_the_chain_of_its_organization() {
     use AuditAction as Action;
     let mut cluster = Cluster::new();
-    cluster.refused(make::rename_organization("acme", "x"));
+    cluster.rejected(make::rename_organization("acme", "x"));
     cluster.done(make::create_organization("acme"));
-    cluster.refused(make::create_organization("acme"));
+    cluster.rejected(make::create_organization("acme"));
     cluster.done(make::create_formation("acme", "alpha", "00000001"));
     cluster.done(make::delete_organization("acme"));
-    cluster.refused(make::delete_organization("acme"));
+    cluster.rejected(make::delete_organization("acme"));
     cluster.done(make::create_organization("acme"));
     cluster.done(make::refusals(&[Some("acme"), None, Some("ghost")]));
 
@@ -90,7 +90,7 @@ fn long_request_strings_are_truncated_in_the_audit_log() {
 fn verification_detects_every_kind_of_corruption() {
     let mut cluster = Cluster::new();
     for _ in 0..3 {
-        cluster.refused(make::rename_organization("ghost", "x"));
+        cluster.rejected(make::rename_organization("ghost", "x"));
     }
     let key = |number| (Space::Audit, keys::audit(None, number));
     let entry =
@@ -196,7 +196,10 @@ fn a_revision_is_the_index_of_the_command_and_guards_the_next() {
         panic!("expected a deletion")
     };
     delete.expected_revision = Some(applied.index - 1);
-    assert_eq!(cluster.refused(Command::DeleteOrganization(delete.clone())), "precondition_failed");
+    assert_eq!(
+        cluster.rejected(Command::DeleteOrganization(delete.clone())),
+        "precondition_failed"
+    );
     delete.expected_revision = Some(applied.index);
     cluster.done(Command::DeleteOrganization(delete));
 }
@@ -227,9 +230,9 @@ fn credentials_advance_one_version_at_a_time() {
             ..make::sink_change("acme", "S1")
         })
     };
-    assert_eq!(cluster.refused(change(2)), "record_version_conflict");
+    assert_eq!(cluster.rejected(change(2)), "record_version_conflict");
     cluster.done(change(1));
-    assert_eq!(cluster.refused(change(1)), "record_version_conflict");
+    assert_eq!(cluster.rejected(change(1)), "record_version_conflict");
     cluster.done(change(2));
     let stored = query::sink_credentials(&cluster.rows, &org("acme"), &sink_id("S1")).unwrap();
     assert_eq!(stored, Some(make::sealed(2)));

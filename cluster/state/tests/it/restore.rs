@@ -116,10 +116,10 @@ fn after_a_restore_every_new_number_exceeds_any_that_the_old_cluster_could_have_
     let appended = new.done(make::append(fence, "acme", events)).outcome;
     assert_eq!(appended, Outcome::Appended { first: RAISE + 4, last: RAISE + 4, known: 0 });
     let journalled = query::journal_events(&new.rows, &org("acme"), 0, 100, 1 << 20).unwrap();
-    let places: Vec<_> =
+    let positions: Vec<_> =
         journalled.iter().map(|e| (e.sequence, e.event.document_sequence)).collect();
     // Events that may have been delivered keep their numbers.
-    assert_eq!(places, [(1, 1), (2, 2), (3, 1), (RAISE + 4, RAISE + 3)]);
+    assert_eq!(positions, [(1, 1), (2, 2), (3, 1), (RAISE + 4, RAISE + 3)]);
     let renamed = new.done(make::rename_organization("acme", "New"));
     let Outcome::Organization(organization) = renamed.outcome else { panic!("{renamed:?}") };
     assert!(organization.revision > RAISE);

@@ -93,8 +93,8 @@ fn rewrap_finishes_only_after_an_empty_pass_that_started_after_all_late_writes()
     let last = entries.iter().max_by_key(|entry| entry.number).unwrap();
     assert_eq!(last.action, AuditAction::FinishRewrap);
     assert_eq!(last.target, format!("key/{KEY}"));
-    let Outcome::Refused(refusal) = cluster.send(empty(&cluster)).outcome else { panic!() };
-    assert_eq!(refusal.code, code::STALE_REWRAP);
+    let Outcome::Refused(rejection) = cluster.send(empty(&cluster)).outcome else { panic!() };
+    assert_eq!(rejection.code, code::STALE_REWRAP);
 }
 
 #[test]
@@ -107,10 +107,10 @@ fn step_of_a_superseded_rewrap_is_rejected() {
         rows: vec![make::rewrapped("acme", "alpha", &genesis(&cluster), b"old key")],
         ..make::rewrap_step(cluster.fence(), first.index)
     };
-    let Outcome::Refused(refusal) = cluster.send(Command::RewrapSecrets(late)).outcome else {
+    let Outcome::Refused(rejection) = cluster.send(Command::RewrapSecrets(late)).outcome else {
         panic!()
     };
-    assert_eq!(refusal.code, code::STALE_REWRAP);
+    assert_eq!(rejection.code, code::STALE_REWRAP);
     assert_eq!(cluster.rows.of(Space::Genesis), before.of(Space::Genesis));
     assert_eq!(stored(&cluster), second);
 }
@@ -125,7 +125,7 @@ fn only_encrypted_secrets_can_be_replaced() {
         RewrapSecrets { rows: vec![row], ..make::rewrap_step(cluster.fence(), rewrap.index) };
     assert!(matches!(
         cluster.send(Command::RewrapSecrets(step)).outcome,
-        Outcome::Refused(refusal) if refusal.code == code::INVALID_SETTINGS
+        Outcome::Refused(rejection) if rejection.code == code::INVALID_SETTINGS
     ));
 }
 

@@ -69,7 +69,7 @@ fn formation_keeps_its_slot_across_changes() {
 #[test]
 fn rejected_formation_takes_no_slot() {
     let mut cluster = Cluster::with_acme();
-    cluster.refused(make::create_formation("acme", "beta", "00000001"));
+    cluster.rejected(make::create_formation("acme", "beta", "00000001"));
     create(&mut cluster, "acme", "gamma", 2);
     assert_eq!(slots(&cluster, "acme"), named([("alpha", 0), ("gamma", 1)]));
 }

@@ -120,16 +120,16 @@ fn invalid_envelope_bytes_have_no_version() {
 fn command_newer_than_the_cluster_is_rejected_until_the_version_is_raised() {
     let mut cluster = Cluster::with_acme_at(FIRST_VERSION);
     let before = cluster.rows.clone();
-    let Outcome::Refused(refusal) = cluster.send(remember(&cluster)).outcome else {
+    let Outcome::Refused(rejection) = cluster.send(remember(&cluster)).outcome else {
         panic!("the command was not rejected")
     };
     assert_eq!(
-        (refusal.code.as_str(), refusal.kind),
+        (rejection.code.as_str(), rejection.kind),
         (code::VERSION_NOT_ENABLED, RefusalKind::Unavailable)
     );
     assert!(
-        refusal.detail.contains("needs cluster version 5, but the cluster is at version 4"),
-        "{refusal:?}"
+        rejection.detail.contains("needs cluster version 5, but the cluster is at version 4"),
+        "{rejection:?}"
     );
     assert_eq!(cluster.rows, before);
 
@@ -143,8 +143,8 @@ fn command_newer_than_the_cluster_is_rejected_until_the_version_is_raised() {
 #[test]
 fn version_is_raised_once_with_its_audit_entry_and_never_lowered() {
     let mut cluster = Cluster::new_at(4);
-    for (asked, expected) in [(4, 4), (5, 5), (5, 5), (4, 5)] {
-        cluster.done(raise(&cluster, asked));
+    for (requested, expected) in [(4, 4), (5, 5), (5, 5), (4, 5)] {
+        cluster.done(raise(&cluster, requested));
         assert_eq!(version(&cluster), expected);
     }
     let entries = query::audit_entries(&cluster.rows, None, None, usize::MAX).unwrap();

@@ -50,14 +50,14 @@ pub(super) fn rotate(
     store(work, ApiToken { secret, previous, stamp, ..token })
 }
 
-pub(super) fn note_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
+pub(super) fn record_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let token = ApiToken { last_used_at: Some(work.entry.now), ..rows::existing(work, id)? };
     store(work, token)
 }
 
 pub(super) fn delete(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let token: ApiToken = rows::existing(work, id)?;
-    sessions::end_all_of(work, id.org.as_ref(), &token.principal())?;
+    sessions::revoke_all_of(work, id.org.as_ref(), &token.principal())?;
     rows::delete::<ApiToken>(work, id)
 }
 

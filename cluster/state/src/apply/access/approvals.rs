@@ -13,7 +13,7 @@ use crate::{keys, query};
 
 /// Consumes the actor's approval for a command that requires two people, or rejects the command if there
 /// is none.
-pub(in crate::apply) fn spend_approval(
+pub(in crate::apply) fn consume_approval(
     work: &mut ApplyContext<'_>,
     actor: &Actor,
     command: &Command,
@@ -29,10 +29,15 @@ pub(in crate::apply) fn spend_approval(
         ),
         _ => return Ok(()),
     };
-    spend(work, actor, org, &act)
+    consume(work, actor, org, &act)
 }
 
-fn spend(work: &mut ApplyContext<'_>, actor: &Actor, org: &OrgId, act: &GuardedAct) -> Decided<()> {
+fn consume(
+    work: &mut ApplyContext<'_>,
+    actor: &Actor,
+    org: &OrgId,
+    act: &GuardedAct,
+) -> Decided<()> {
     if !query::has_two_person_rule(&work.rows, org)? {
         return Ok(());
     }
@@ -58,7 +63,7 @@ pub(super) fn set_rule(
     if enabled {
         work.rows.put(Space::TwoPersonRule, keys::organization(org), Vec::new())?;
     } else {
-        spend(work, actor, org, &GuardedAct::LiftRule)?;
+        consume(work, actor, org, &GuardedAct::LiftRule)?;
         work.rows.delete(Space::TwoPersonRule, keys::organization(org))?;
     }
     Ok(Outcome::Done)

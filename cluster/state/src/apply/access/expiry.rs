@@ -7,12 +7,12 @@ use crate::rejection::Message;
 use crate::space::{Reader, Space};
 
 /// Maximum number of expired rows purged per new row. Greater than one, so that a backlog shrinks.
-const FORGOTTEN_PER_ROW_MAX: usize = 4;
+const PURGED_PER_ROW_MAX: usize = 4;
 /// The key of the purge watermark. Without it, every scan would iterate over all deleted rows again.
-const REACHED: &[u8] = &[0];
+const WATERMARK_KEY: &[u8] = &[0];
 
 /// Rejects a replayed provider credential, and records a new one as used until `until`.
-pub(in crate::apply) fn use_proof(
+pub(in crate::apply) fn consume_credential(
     work: &mut ApplyContext<'_>,
     hash: Hash32,
     until: u64,
@@ -22,30 +22,34 @@ pub(in crate::apply) fn use_proof(
     if until <= work.entry.now || work.rows.has(Space::UsedProof, &key)? {
         return reject(Message::CredentialUsed);
     }
-    forget_at(work, Space::UsedProof, &key, until)?;
+    schedule_purge(work, Space::UsedProof, &key, until)?;
     Ok(work.rows.put(Space::UsedProof, key, Vec::new())?)
 }
 
 /// Schedules a row for deletion after `time`, which is in the future, and purges a few expired rows.
-pub(super) fn forget_at(
+pub(super) fn schedule_purge(
     work: &mut ApplyContext<'_>,
     space: Space,
     key: &[u8],
     time: u64,
 ) -> Decided<()> {
-    let reached: u64 = work.rows.record(Space::Expiry, REACHED)?.unwrap_or_default();
+    let reached: u64 = work.rows.record(Space::Expiry, WATERMARK_KEY)?.unwrap_or_default();
     let [start, end] = [reached, work.entry.now].map(u64::to_be_bytes);
     let mut due = Vec::new();
     work.rows.scan(Space::Expiry, &start, &end, false, &mut |key, _| {
         due.push(key.to_vec());
-        due.len() < FORGOTTEN_PER_ROW_MAX
+        due.len() < PURGED_PER_ROW_MAX
     })?;
     for expiry in due {
         if let Some((time, [space, key @ ..])) = expiry.split_first_chunk()
             && let Some(space) = Space::from_byte(*space)
         {
             work.rows.delete(space, key.to_vec())?;
-            work.rows.put_record(Space::Expiry, REACHED.to_vec(), &u64::from_be_bytes(*time))?;
+            work.rows.put_record(
+                Space::Expiry,
+                WATERMARK_KEY.to_vec(),
+                &u64::from_be_bytes(*time),
+            )?;
         }
         work.rows.delete(Space::Expiry, expiry)?;
     }

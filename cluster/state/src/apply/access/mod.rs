@@ -10,10 +10,10 @@ mod rules;
 mod sessions;
 mod subject;
 
-pub(super) use approvals::spend_approval;
-pub(super) use expiry::use_proof;
-pub(super) use roles::end_grants;
-pub(super) use rules::{change_rule, check_voucher, end_rules};
+pub(super) use approvals::consume_approval;
+pub(super) use expiry::consume_credential;
+pub(super) use roles::delete_grants;
+pub(super) use rules::{change_rule, check_attestation, delete_rules};
 pub(super) use subject::subject;
 
 use super::work::{ApplyContext, Decided};
@@ -32,16 +32,16 @@ pub(super) fn decide(work: &mut ApplyContext<'_>, actor: &Actor, change: ChangeA
             providers::delete(work, &name, expected_revision)
         }
         GrantRole { grantee, grant } => roles::grant(work, actor, grantee, grant),
-        WithdrawRole(id) => roles::withdraw(work, &id),
+        WithdrawRole(id) => roles::revoke(work, &id),
         CreateApiToken(command) => api_tokens::create(work, actor, command),
         RotateApiToken(command) => api_tokens::rotate(work, actor, &command),
         DeleteApiToken(id) => api_tokens::delete(work, &id),
-        NoteTokenUse(id) => api_tokens::note_use(work, &id),
+        NoteTokenUse(id) => api_tokens::record_use(work, &id),
         OpenSession(command) => sessions::open(work, actor, command),
-        NoteSessionUse(id) => sessions::note_use(work, &id),
+        NoteSessionUse(id) => sessions::record_use(work, &id),
         EndSession(id) => rows::delete::<Session>(work, &id),
-        EndOwnSessions(owner) => sessions::end_all_of(work, owner.as_ref(), &actor.principal),
-        EndProviderSessions(command) => sessions::end_at_provider(work, &command),
+        EndOwnSessions(owner) => sessions::revoke_all_of(work, owner.as_ref(), &actor.principal),
+        EndProviderSessions(command) => sessions::revoke_at_provider(work, &command),
         SetTwoPersonRule { org_id, enabled } => approvals::set_rule(work, actor, &org_id, enabled),
         RequestApproval { id, act, reason } => approvals::request(work, actor, id, act, reason),
         Approve(id) => approvals::approve(work, actor, &id),

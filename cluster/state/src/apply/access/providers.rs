@@ -31,7 +31,7 @@ pub(super) fn put(work: &mut ApplyContext<'_>, actor: &Actor, command: PutProvid
         work.rows.put_record(Space::ProviderSecret, keys::scoped(&name), &secret)?;
     }
     if !enabled || ends_sessions {
-        end_sessions(work, &name)?;
+        revoke_sessions(work, &name)?;
     }
     let stamp = rows::stamp(work, actor);
     let provider = Provider { name, enabled, settings, secret_version, created_at, stamp };
@@ -47,19 +47,19 @@ pub(super) fn delete(
     check_revision(expected_revision, rows::existing::<Provider>(work, name)?.stamp.revision)?;
     // A later provider of the same name must not inherit the roles.
     for binding in query::bindings_at(&work.rows, name)? {
-        roles::withdraw(work, &binding.id())?;
+        roles::revoke(work, &binding.id())?;
     }
-    end_sessions(work, name)?;
+    revoke_sessions(work, name)?;
     work.rows.delete(Space::ProviderSecret, keys::scoped(name))?;
     rows::delete::<Provider>(work, name)
 }
 
-fn end_sessions(work: &mut ApplyContext<'_>, name: &ScopedId) -> Decided {
+fn revoke_sessions(work: &mut ApplyContext<'_>, name: &ScopedId) -> Decided {
     let all = EndProviderSessions {
         provider: name.clone(),
         subject: None,
         provider_session: None,
         proof: None,
     };
-    sessions::end_at_provider(work, &all)
+    sessions::revoke_at_provider(work, &all)
 }

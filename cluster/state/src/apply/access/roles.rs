@@ -24,7 +24,7 @@ pub(super) fn grant(
     Ok(Outcome::RoleBinding(Box::new(binding)))
 }
 
-pub(super) fn withdraw(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
+pub(super) fn revoke(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let binding = rows::existing(work, id)?;
     work.rows.delete(Space::GranteeRole, keys::grantee_role(&binding))?;
     rows::delete::<RoleBinding>(work, id)
@@ -32,7 +32,7 @@ pub(super) fn withdraw(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
 
 /// Deletes the roles, API tokens and approvals of an organization or of one formation, so that a later one
 /// with the same ID doesn't inherit them.
-pub(in crate::apply) fn end_grants(
+pub(in crate::apply) fn delete_grants(
     work: &mut ApplyContext<'_>,
     org: &OrgId,
     app: Option<&AppId>,
@@ -40,7 +40,7 @@ pub(in crate::apply) fn end_grants(
     let ends = |limited_to: Option<&AppId>| app.is_none() || limited_to == app;
     for binding in query::owned_by::<RoleBinding>(&work.rows, Some(org))? {
         if ends(binding.grant.app_id.as_ref()) {
-            withdraw(work, &binding.id())?;
+            revoke(work, &binding.id())?;
         }
     }
     for token in query::owned_by::<ApiToken>(&work.rows, Some(org))? {

@@ -31,7 +31,7 @@ pub(in crate::apply) fn change_rule(
             rows::existing::<AdmissionRule>(work, &id)?.stamp.revision,
         )?;
     }
-    note_change(work, &org_id)?;
+    record_change(work, &org_id)?;
     let (RuleChange::Create(terms) | RuleChange::Replace(terms)) = change else {
         return rows::delete::<AdmissionRule>(work, &id);
     };
@@ -43,7 +43,7 @@ pub(in crate::apply) fn change_rule(
 
 /// Deletes the rules of a deleted formation, which must not admit devices to a later formation of
 /// the same ID.
-pub(in crate::apply) fn end_rules(
+pub(in crate::apply) fn delete_rules(
     work: &mut ApplyContext<'_>,
     org: &OrgId,
     app: &AppId,
@@ -51,7 +51,7 @@ pub(in crate::apply) fn end_rules(
     for rule in query::rules(&work.rows, org)? {
         if rule.terms.app_id.as_ref() == Some(app) {
             rows::delete::<AdmissionRule>(work, &rule.id)?;
-            note_change(work, org)?;
+            record_change(work, org)?;
         }
     }
     Ok(())
@@ -59,7 +59,7 @@ pub(in crate::apply) fn end_rules(
 
 /// Rejects a certificate unless its provider is enabled, no rule has changed since `rules_revision`, and
 /// its rule grants this tier and these permissions.
-pub(in crate::apply) fn check_voucher(
+pub(in crate::apply) fn check_attestation(
     work: &ApplyContext<'_>,
     (org, app): (&OrgId, &AppId),
     voucher: &Voucher,
@@ -88,7 +88,7 @@ fn within(org: &OrgId, id: &str) -> ScopedId {
     ScopedId { org: Some(org.clone()), id: id.to_owned() }
 }
 
-fn note_change(work: &mut ApplyContext<'_>, org: &OrgId) -> Decided<()> {
+fn record_change(work: &mut ApplyContext<'_>, org: &OrgId) -> Decided<()> {
     Ok(work.rows.put_record(Space::RulesRevision, keys::organization(org), &work.entry.index)?)
 }
 

@@ -1,6 +1,6 @@
 //! Creating, extending and revoking sessions.
 
-use super::{expiry, rows, use_proof};
+use super::{consume_credential, expiry, rows};
 use crate::apply::work::{ApplyContext, Decided, found};
 use crate::command::{Actor, EndProviderSessions, OpenSession};
 use crate::ids::{OrgId, ScopedId};
@@ -19,7 +19,7 @@ pub(super) fn open(work: &mut ApplyContext<'_>, actor: &Actor, command: OpenSess
         })?;
     }
     if let Some(proof) = proof {
-        use_proof(work, proof.hash, proof.until)?;
+        consume_credential(work, proof.hash, proof.until)?;
     }
     let others = query::sessions_of(&work.rows, id.org.as_ref(), &actor.principal)?;
     if others.len() >= SESSIONS_PER_PRINCIPAL_MAX
@@ -36,12 +36,12 @@ pub(super) fn open(work: &mut ApplyContext<'_>, actor: &Actor, command: OpenSess
         created_at: work.entry.now,
         last_used_at: work.entry.now,
     };
-    expiry::forget_at(work, Space::Session, &keys::scoped(&session.id), session.expires_at())?;
+    expiry::schedule_purge(work, Space::Session, &keys::scoped(&session.id), session.expires_at())?;
     rows::put(work, &session.id, &session)?;
     Ok(Outcome::Done)
 }
 
-pub(super) fn note_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
+pub(super) fn record_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let session: Session = rows::existing(work, id)?;
     let now = work.entry.now;
     if session.idle_until() <= now {
@@ -51,7 +51,7 @@ pub(super) fn note_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     Ok(Outcome::Done)
 }
 
-pub(super) fn end_all_of(
+pub(super) fn revoke_all_of(
     work: &mut ApplyContext<'_>,
     owner: Option<&OrgId>,
     principal: &str,
@@ -62,12 +62,12 @@ pub(super) fn end_all_of(
     Ok(Outcome::Done)
 }
 
-pub(super) fn end_at_provider(
+pub(super) fn revoke_at_provider(
     work: &mut ApplyContext<'_>,
     command: &EndProviderSessions,
 ) -> Decided {
     if let Some(proof) = &command.proof {
-        use_proof(work, proof.hash, proof.until)?;
+        consume_credential(work, proof.hash, proof.until)?;
     }
     for session in query::owned_by::<Session>(&work.rows, command.provider.org.as_ref())? {
         if let Holder::Person { person, provider_session } = &session.holder

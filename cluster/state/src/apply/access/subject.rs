@@ -31,8 +31,9 @@ pub(in crate::apply) fn subject(
             format!("{}: {grant} to {grantee}", path("binding", &grantee.binding_id(grant))),
         ),
         WithdrawRole(id) => {
-            let says = |binding: RoleBinding| format!("{} from {}", binding.grant, binding.grantee);
-            (Action::WithdrawRole, described(rows, "binding", id, says)?)
+            let summarize =
+                |binding: RoleBinding| format!("{} from {}", binding.grant, binding.grantee);
+            (Action::WithdrawRole, described(rows, "binding", id, summarize)?)
         }
         CreateApiToken(c) => {
             let id = ScopedId { org: c.grant.org_id.clone(), id: c.id.clone() };
@@ -77,10 +78,10 @@ fn described<T: Scoped>(
     rows: &dyn Reader,
     kind: &str,
     id: &ScopedId,
-    says: fn(T) -> String,
+    summarize: fn(T) -> String,
 ) -> Result<String, ReadError> {
     Ok(match query::scoped(rows, id)? {
-        Some(record) => format!("{}: {}", path(kind, id), says(record)),
+        Some(record) => format!("{}: {}", path(kind, id), summarize(record)),
         None => path(kind, id),
     })
 }

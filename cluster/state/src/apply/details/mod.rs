@@ -10,7 +10,7 @@ use self::fields::{AuditedRecord, Fields};
 use super::chain::set_mark;
 use super::overlay::Overlay;
 use super::version;
-use super::work::shown;
+use super::work::truncated;
 use crate::command::{Command, IDENTITY_FROM, StartJob};
 use crate::outcome::Outcome;
 use crate::record::{AuditDetail, AuditMark};
@@ -128,7 +128,7 @@ fn differences(before: Fields, mut after: Fields) -> Vec<AuditDetail> {
 /// Describes a changed field. Values that are too long for an entry start shortly before their first
 /// difference.
 fn change(name: &str, mut before: String, mut value: String) -> AuditDetail {
-    if shown(&before) != before || shown(&value) != value {
+    if truncated(&before) != before || truncated(&value) != value {
         let equal = before.bytes().zip(value.bytes()).take_while(|(old, new)| old == new).count();
         let start = value.floor_char_boundary(equal.saturating_sub(CONTEXT_BYTES));
         if start > 0 {

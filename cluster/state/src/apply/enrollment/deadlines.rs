@@ -15,26 +15,26 @@ use crate::space::{ReadError, Reader, Space};
 /// Maximum number of certificates, and of requests, that one command purges. A command adds at most one, so
 /// a backlog shrinks. Expiration has no such limit, because quotas must be exact; the quota itself bounds
 /// the number of expirations.
-const FORGOTTEN_PER_COMMAND_MAX: usize = 64;
+const PURGED_PER_COMMAND_MAX: usize = 64;
 
 /// Minimum interval between purges of old certificates and requests, in ms. Scanning on every command would
 /// cost more than keeping the rows.
-const FORGET_INTERVAL_MS: u64 = 60_000;
+const PURGE_INTERVAL_MS: u64 = 60_000;
 
 /// Expires and removes a formation's due certificates and requests. Returns the counters; a caller
 /// that changes the counters must write them again.
 pub(super) fn settle(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
 ) -> Result<EnrollmentCounters, ReadError> {
-    let mut counters = query::enrollment_counters(&work.rows, place.org, place.app)?;
+    let mut counters = query::enrollment_counters(&work.rows, scope.org, scope.app)?;
     let now = work.entry.now;
     if counters.expired_until >= now {
         return Ok(counters);
     }
-    let expired = due(work, place, Due::Expiry, (counters.expired_until, now), usize::MAX)?;
+    let expired = due(work, scope, Due::Expiry, (counters.expired_until, now), usize::MAX)?;
     for (time, node) in expired {
-        let FormationScope { org, app } = place;
+        let FormationScope { org, app } = scope;
         let key = keys::enrollment_due(org, app, Due::Expiry, time, &node);
         work.rows.delete(Space::EnrollmentDue, key)?;
         let forget = time.saturating_add(CERTIFICATE_RETENTION_MS);
@@ -43,77 +43,77 @@ pub(super) fn settle(
         counters.certificates = counters.certificates.saturating_sub(1);
     }
     counters.expired_until = now;
-    let ripe = |done_until: u64| done_until.saturating_add(FORGET_INTERVAL_MS) <= now;
+    let ripe = |done_until: u64| done_until.saturating_add(PURGE_INTERVAL_MS) <= now;
     if ripe(counters.certificates_forgotten_until) {
-        forget_certificates(work, place, &mut counters)?;
+        purge_certificates(work, scope, &mut counters)?;
     }
     if ripe(counters.requests_forgotten_until) {
-        forget_requests(work, place, &mut counters)?;
+        purge_requests(work, scope, &mut counters)?;
     }
-    place.write_counters(work, &counters)?;
+    scope.write_counters(work, &counters)?;
     Ok(counters)
 }
 
-fn forget_certificates(
+fn purge_certificates(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
     let now = work.entry.now;
     let until = &mut counters.certificates_forgotten_until;
-    let old = due(work, place, Due::ForgetCertificate, (*until, now), FORGOTTEN_PER_COMMAND_MAX)?;
+    let old = due(work, scope, Due::ForgetCertificate, (*until, now), PURGED_PER_COMMAND_MAX)?;
     *until = done_until(&old, now);
     for (time, node) in old {
-        let FormationScope { org, app } = place;
+        let FormationScope { org, app } = scope;
         let row = keys::enrollment_due(org, app, Due::ForgetCertificate, time, &node);
         work.rows.delete(Space::EnrollmentDue, row)?;
         let node = crate::ids::MeshNodeId::from_trusted(node);
         if let Some(certificate) = query::certificate(&work.rows, org, app, &node)? {
-            place.remove(work, &certificate)?;
+            scope.remove(work, &certificate)?;
         }
     }
     Ok(())
 }
 
-fn forget_requests(
+fn purge_requests(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
     let now = work.entry.now;
     let from = counters.requests_forgotten_until;
     counters.requests_forgotten_until = now;
     for kind in [Due::ForgetRequest, Due::ForgetDenied] {
-        let old = due(work, place, kind, (from, now), FORGOTTEN_PER_COMMAND_MAX)?;
+        let old = due(work, scope, kind, (from, now), PURGED_PER_COMMAND_MAX)?;
         let until = &mut counters.requests_forgotten_until;
         *until = done_until(&old, now).min(*until);
-        forget_these(work, place, old, counters)?;
+        purge_listed(work, scope, old, counters)?;
     }
     Ok(())
 }
 
 /// Purges the denied request that would expire next.
-pub(super) fn forget_oldest_denied(
+pub(super) fn purge_oldest_denied(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
     let all = (counters.requests_forgotten_until, u64::MAX);
-    let oldest = due(work, place, Due::ForgetDenied, all, 1)?;
-    forget_these(work, place, oldest, counters)
+    let oldest = due(work, scope, Due::ForgetDenied, all, 1)?;
+    purge_listed(work, scope, oldest, counters)
 }
 
-fn forget_these(
+fn purge_listed(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     found: Vec<(u64, String)>,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
     for (_, subject) in found {
         let Some(subject) = PublicKey::from_hex(&subject) else { continue };
-        let request = query::enrollment_request(&work.rows, place.org, place.app, &subject)?;
+        let request = query::enrollment_request(&work.rows, scope.org, scope.app, &subject)?;
         if let Some(request) = request {
-            request_rows::remove(work, place, &request, counters)?;
+            request_rows::remove(work, scope, &request, counters)?;
         }
     }
     Ok(())
@@ -123,7 +123,7 @@ fn forget_these(
 /// row's time may remain.
 fn done_until(found: &[(u64, String)], now: u64) -> u64 {
     match found.last() {
-        Some((time, _)) if found.len() == FORGOTTEN_PER_COMMAND_MAX => time.saturating_sub(1),
+        Some((time, _)) if found.len() == PURGED_PER_COMMAND_MAX => time.saturating_sub(1),
         _ => now,
     }
 }
@@ -131,17 +131,17 @@ fn done_until(found: &[(u64, String)], now: u64) -> u64 {
 /// Returns the deadlines of one kind after `from` and up to `until`, oldest first.
 fn due(
     work: &ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     due: Due,
     (from, until): (u64, u64),
-    most: usize,
+    limit: usize,
 ) -> Result<Vec<(u64, String)>, ReadError> {
-    let (start, end) = keys::enrollment_due_range(place.org, place.app, due, from, until);
+    let (start, end) = keys::enrollment_due_range(scope.org, scope.app, due, from, until);
     let mut found = Vec::new();
     if start < end {
         work.rows.scan(Space::EnrollmentDue, &start, &end, false, &mut |key, _| {
             found.extend(keys::due_of(key));
-            found.len() < most
+            found.len() < limit
         })?;
     }
     Ok(found)
@@ -163,12 +163,12 @@ fn next(certificate: &Certificate, now: u64) -> Option<(u64, Due)> {
 /// new, or [`unschedule`] was called.
 pub(super) fn schedule(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     certificate: &Certificate,
 ) {
     if let Some((time, due)) = next(certificate, work.entry.now) {
         let node = certificate.node_id.as_str();
-        let key = keys::enrollment_due(place.org, place.app, due, time, node);
+        let key = keys::enrollment_due(scope.org, scope.app, due, time, node);
         work.rows.put_fresh(Space::EnrollmentDue, key, Vec::new());
     }
 }
@@ -176,13 +176,13 @@ pub(super) fn schedule(
 /// Deletes a certificate's deadline row. Call only after [`settle`], which brings that row up to date.
 pub(super) fn unschedule(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     certificate: &Certificate,
 ) -> Result<(), ReadError> {
     match next(certificate, work.entry.now) {
         Some((time, due)) => {
             let node = certificate.node_id.as_str();
-            let key = keys::enrollment_due(place.org, place.app, due, time, node);
+            let key = keys::enrollment_due(scope.org, scope.app, due, time, node);
             work.rows.delete(Space::EnrollmentDue, key)
         }
         None => Ok(()),

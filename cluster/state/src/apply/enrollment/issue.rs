@@ -1,10 +1,10 @@
 //! Issuing a certificate. The entitlement, such as a token use, is consumed atomically with it.
 
 use super::{
-    FormationScope, check_identity, check_signed, deadlines, open_formation, request_rows,
+    FormationScope, active_formation, check_identity, check_signed, deadlines, request_rows,
 };
-use crate::apply::access::{check_voucher, use_proof};
-use crate::apply::work::{ApplyContext, Decided, reject, shown};
+use crate::apply::access::{check_attestation, consume_credential};
+use crate::apply::work::{ApplyContext, Decided, reject, truncated};
 use crate::command::{Entitlement, IssueCertificate, SignedCertificate};
 use crate::ids::{Hash32, OrgId, PublicKey, TokenId};
 use crate::keys;
@@ -27,14 +27,15 @@ pub(in crate::apply) fn issue(
     command: IssueCertificate,
 ) -> Decided {
     let IssueCertificate { org_id, app_id, certificate: signed, entitlement } = command;
-    let place = FormationScope { org: &org_id, app: &app_id };
+    let scope = FormationScope { org: &org_id, app: &app_id };
     let organization = work.parent_organization(&org_id)?;
-    let formation = open_formation(work, place)?;
+    let formation = active_formation(work, scope)?;
     check_signed(work, &signed)?;
-    let mut counters = deadlines::settle(work, place)?;
-    let there = check_identity(work, place, &signed.subject, &signed.node_id)?;
+    let mut counters = deadlines::settle(work, scope)?;
+    let stored_certificate = check_identity(work, scope, &signed.subject, &signed.node_id)?;
     let now = work.entry.now;
-    let own = there.as_ref().filter(|certificate| certificate.subject == signed.subject);
+    let own =
+        stored_certificate.as_ref().filter(|certificate| certificate.subject == signed.subject);
     if let Some(own) = own.filter(|own| own.is_valid_at(now))
         && entitlement != Entitlement::Operator
     {
@@ -43,8 +44,10 @@ pub(in crate::apply) fn issue(
     }
     let by_operator = matches!(entitlement, Entitlement::Operator | Entitlement::Request);
     let openly = entitlement == Entitlement::Open;
-    let grounds = entitled(work, place, &formation, &signed, own, entitlement, &mut counters)?;
-    let counted = there.as_ref().is_some_and(|certificate| certificate.is_valid_at(now));
+    let grounds =
+        consume_entitlement(work, scope, &formation, &signed, own, entitlement, &mut counters)?;
+    let counted =
+        stored_certificate.as_ref().is_some_and(|certificate| certificate.is_valid_at(now));
     if !counted {
         let max = organization.quotas.max_peers_per_formation;
         if counters.certificates >= max {
@@ -57,27 +60,27 @@ pub(in crate::apply) fn issue(
         count_enrollment(work, &org_id, organization.quotas.max_enrollments_per_hour, openly)?;
     }
     let generation = own.map_or(0, |own| own.generation).saturating_add(1);
-    if let Some(replaced) = &there {
-        place.remove(work, replaced)?;
+    if let Some(replaced) = &stored_certificate {
+        scope.remove(work, replaced)?;
     }
-    let certificate = stored(work, place, signed, generation, grounds, principal);
-    place.write(work, &certificate)?;
-    place.write_counters(work, &counters)?;
+    let certificate = stored(work, scope, signed, generation, grounds, principal);
+    scope.write(work, &certificate)?;
+    scope.write_counters(work, &counters)?;
     Ok(Outcome::Certificate(Box::new(certificate)))
 }
 
 /// Builds the record for a signed certificate.
 pub(super) fn stored(
     work: &ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     signed: SignedCertificate,
     generation: u32,
     grounds: Grounds,
     principal: &str,
 ) -> Certificate {
     Certificate {
-        org_id: place.org.clone(),
-        app_id: place.app.clone(),
+        org_id: scope.org.clone(),
+        app_id: scope.app.clone(),
         node_id: signed.node_id,
         subject: signed.subject,
         serial: work.entry.index,
@@ -88,16 +91,16 @@ pub(super) fn stored(
         expires_at: signed.expires_at,
         issuer: signed.issuer,
         grounds,
-        issued_by: shown(principal).to_owned(),
+        issued_by: truncated(principal).to_owned(),
         encoded: signed.encoded,
         revoked_at: None,
     }
 }
 
 /// Validates and consumes the entitlement to a certificate.
-fn entitled(
+fn consume_entitlement(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     formation: &Formation,
     signed: &SignedCertificate,
     earlier: Option<&Certificate>,
@@ -114,36 +117,36 @@ fn entitled(
             reject(Message::PolicyForbidsToken { policy })
         }
         Entitlement::Token { token_id, secret_hash } => {
-            use_token(work, place, signed, &token_id, &secret_hash)?;
+            use_token(work, scope, signed, &token_id, &secret_hash)?;
             Ok(Grounds::Token(token_id))
         }
         Entitlement::Provider { .. } if policy == EnrollmentPolicy::Strict => {
             reject(Message::PolicyForbidsProvider { policy })
         }
         Entitlement::Provider { voucher, proof_ends_at, rules_revision } => {
-            check_voucher(work, (place.org, place.app), &voucher, rules_revision, signed)?;
+            check_attestation(work, (scope.org, scope.app), &voucher, rules_revision, signed)?;
             // A device whose mesh certificate has expired may re-enroll with the client certificate that it
             // originally enrolled with.
             match earlier.map(|earlier| &earlier.grounds) {
                 Some(Grounds::Provider(first)) if first.proof_hash == voucher.proof_hash => {}
-                _ => use_proof(work, voucher.proof_hash, proof_ends_at)?,
+                _ => consume_credential(work, voucher.proof_hash, proof_ends_at)?,
             }
             Ok(Grounds::Provider(voucher))
         }
         Entitlement::Operator => Ok(Grounds::Operator),
         Entitlement::Request => {
             let subject = &signed.subject;
-            let request = query::enrollment_request(&work.rows, place.org, place.app, subject)?;
+            let request = query::enrollment_request(&work.rows, scope.org, scope.app, subject)?;
             match request.filter(|request| request.node_id == signed.node_id) {
                 Some(request) => {
-                    request_rows::remove(work, place, &request, counters)?;
+                    request_rows::remove(work, scope, &request, counters)?;
                     Ok(Grounds::Request)
                 }
                 None => reject(Message::RequestForNodeNotFound { key: *subject }),
             }
         }
         Entitlement::Delegate => {
-            check_delegate(work, place, signed)?;
+            check_delegate(work, scope, signed)?;
             Ok(Grounds::Delegate(signed.issuer))
         }
     }
@@ -152,14 +155,14 @@ fn entitled(
 /// Validates a token and counts its use. All rejections are identical, so that guessing reveals nothing.
 fn use_token(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     signed: &SignedCertificate,
     token_id: &TokenId,
     secret_hash: &Hash32,
 ) -> Decided<()> {
     let now = work.entry.now;
-    let token = query::token(&work.rows, place.org, token_id)?.filter(|token| {
-        token.app_id == *place.app
+    let token = query::token(&work.rows, scope.org, token_id)?.filter(|token| {
+        token.app_id == *scope.app
             && token.secret_hash == *secret_hash
             && token.is_usable_at(now)
             && (token.tier, token.permissions) == (signed.tier, signed.permissions)
@@ -168,7 +171,7 @@ fn use_token(
         return reject(Message::TokenRejected);
     };
     token.uses = token.uses.saturating_add(1);
-    let key = keys::token(place.org, token_id);
+    let key = keys::token(scope.org, token_id);
     work.rows.put_record(Space::EnrollmentToken, key, &token)?;
     Ok(())
 }
@@ -176,18 +179,18 @@ fn use_token(
 /// Checks that the issuer is a valid mesh node that may enroll others, and grants no more than it has.
 fn check_delegate(
     work: &ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     signed: &SignedCertificate,
 ) -> Decided<()> {
-    let issuer = certificate_of_key(work, place, &signed.issuer)?;
-    let may = issuer.is_some_and(|issuer| {
+    let issuer = certificate_of_key(work, scope, &signed.issuer)?;
+    let is_allowed = issuer.is_some_and(|issuer| {
         issuer.is_valid_at(work.entry.now)
             && issuer.permissions & permission::ENROLL != 0
             && signed.permissions & !issuer.permissions == 0
             && !signed.tier.is_above(issuer.tier)
             && issuer.subject != signed.subject
     });
-    if may {
+    if is_allowed {
         return Ok(());
     }
     reject(Message::IssuerRejected { key: signed.issuer })
@@ -195,10 +198,10 @@ fn check_delegate(
 
 fn certificate_of_key(
     work: &ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     key: &PublicKey,
 ) -> Decided<Option<Certificate>> {
-    let FormationScope { org, app } = place;
+    let FormationScope { org, app } = scope;
     match query::node_of_key(&work.rows, org, app, key)? {
         Some(node) => Ok(query::certificate(&work.rows, org, app, &node)?),
         None => Ok(None),
@@ -218,13 +221,13 @@ fn count_enrollment(
     let minute = work.entry.now / MINUTE_MS;
     let mut window = query::enrollment_window(&work.rows, org)?;
     window.minutes.retain(|past| past.minute + MINUTES_PER_HOUR >= minute);
-    let had: u64 = window.minutes.iter().map(|past| u64::from(past.enrollments)).sum();
-    if had >= u64::from(max) {
+    let total: u64 = window.minutes.iter().map(|past| u64::from(past.enrollments)).sum();
+    if total >= u64::from(max) {
         return reject(Message::EnrollmentQuota { org: org.clone(), max });
     }
     let open_max = (max / 2).max(1);
-    let had_openly: u64 = window.minutes.iter().map(|past| u64::from(past.openly)).sum();
-    if openly && had_openly >= u64::from(open_max) {
+    let open_count: u64 = window.minutes.iter().map(|past| u64::from(past.openly)).sum();
+    if openly && open_count >= u64::from(open_max) {
         return reject(Message::OpenEnrollmentQuota { org: org.clone(), open_max, max });
     }
     if window.minutes.last().is_none_or(|last| last.minute != minute) {

@@ -98,12 +98,12 @@ impl FormationScope<'_> {
 }
 
 /// Returns the formation of an enrollment, unless the formation is missing or suspended.
-fn open_formation(work: &ApplyContext<'_>, place: FormationScope<'_>) -> Decided<Formation> {
-    let formation = work.parent_formation(place.org, place.app)?;
+fn active_formation(work: &ApplyContext<'_>, scope: FormationScope<'_>) -> Decided<Formation> {
+    let formation = work.parent_formation(scope.org, scope.app)?;
     if formation.status == FormationStatus::Suspended {
         return reject(Message::FormationSuspended {
-            org: place.org.clone(),
-            app: place.app.clone(),
+            org: scope.org.clone(),
+            app: scope.app.clone(),
         });
     }
     Ok(formation)
@@ -146,11 +146,11 @@ fn check_reason(reason: &str) -> Decided<()> {
 /// will be replaced.
 fn check_identity(
     work: &ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     subject: &PublicKey,
     node: &MeshNodeId,
 ) -> Decided<Option<Certificate>> {
-    let FormationScope { org, app } = place;
+    let FormationScope { org, app } = scope;
     if query::revocation(&work.rows, org, app, subject)?.is_some() {
         return reject(Message::KeyRevoked { key: *subject });
     }
@@ -159,11 +159,11 @@ fn check_identity(
     {
         return reject(Message::KeyTaken { key: *subject, node: has });
     }
-    let there = query::certificate(&work.rows, org, app, node)?;
-    match &there {
+    let stored_certificate = query::certificate(&work.rows, org, app, node)?;
+    match &stored_certificate {
         Some(other) if other.subject != *subject && other.revoked_at.is_none() => {
             reject(Message::NodeIdTaken { node: echo(node.as_str()) })
         }
-        _ => Ok(there),
+        _ => Ok(stored_certificate),
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Each certificate is renewed at most once, regardless of how often its holder requests it.
 
-use super::{FormationScope, check_signed, deadlines, issue::stored, open_formation};
+use super::{FormationScope, active_formation, check_signed, deadlines, issue::stored};
 use crate::apply::work::{ApplyContext, Decided, check_revision, echo, found, reject};
 use crate::command::RenewCertificate;
 use crate::outcome::Outcome;
@@ -16,10 +16,10 @@ pub(in crate::apply) fn renew(
     command: RenewCertificate,
 ) -> Decided {
     let RenewCertificate { org_id, app_id, certificate: signed, current_serial } = command;
-    let place = FormationScope { org: &org_id, app: &app_id };
-    open_formation(work, place)?;
+    let scope = FormationScope { org: &org_id, app: &app_id };
+    active_formation(work, scope)?;
     check_signed(work, &signed)?;
-    let counters = deadlines::settle(work, place)?;
+    let counters = deadlines::settle(work, scope)?;
     let current = query::certificate(&work.rows, &org_id, &app_id, &signed.node_id)?
         .filter(|current| current.subject == signed.subject);
     let current = found(current, || Message::CertificateForKeyNotFound {
@@ -41,9 +41,9 @@ pub(in crate::apply) fn renew(
         return reject(Message::RenewalChangesTerms);
     }
     let generation = current.generation.saturating_add(1);
-    place.remove(work, &current)?;
-    let renewed = stored(work, place, signed, generation, current.grounds, principal);
-    place.write(work, &renewed)?;
-    place.write_counters(work, &counters)?;
+    scope.remove(work, &current)?;
+    let renewed = stored(work, scope, signed, generation, current.grounds, principal);
+    scope.write(work, &renewed)?;
+    scope.write_counters(work, &counters)?;
     Ok(Outcome::Certificate(Box::new(renewed)))
 }

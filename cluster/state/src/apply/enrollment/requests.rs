@@ -6,7 +6,7 @@
 
 use super::request_rows::{remove, write};
 use super::{
-    FormationScope, check_identity, check_node_id, check_reason, deadlines, open_formation,
+    FormationScope, active_formation, check_identity, check_node_id, check_reason, deadlines,
 };
 use crate::apply::work::{ApplyContext, Decided, reject};
 use crate::command::{DenyEnrollment, ReopenEnrollment, RequestEnrollment};
@@ -26,17 +26,19 @@ pub(in crate::apply) fn request(
     command: RequestEnrollment,
 ) -> Decided {
     let RequestEnrollment { org_id, app_id, subject, node_id, tier } = command;
-    let place = FormationScope { org: &org_id, app: &app_id };
-    let formation = open_formation(work, place)?;
+    let scope = FormationScope { org: &org_id, app: &app_id };
+    let formation = active_formation(work, scope)?;
     if formation.enrollment_policy != EnrollmentPolicy::Strict {
         let policy = formation.enrollment_policy;
         return reject(Message::PolicyForbidsRequests { policy });
     }
     check_node_id(&node_id)?;
-    let mut counters = deadlines::settle(work, place)?;
+    let mut counters = deadlines::settle(work, scope)?;
     let now = work.entry.now;
-    let there = check_identity(work, place, &subject, &node_id)?;
-    if let Some(own) = there.filter(|own| own.subject == subject && own.is_valid_at(now)) {
+    let stored_certificate = check_identity(work, scope, &subject, &node_id)?;
+    if let Some(own) =
+        stored_certificate.filter(|own| own.subject == subject && own.is_valid_at(now))
+    {
         // The request was approved since the device last polled.
         return Ok(Outcome::Certificate(Box::new(own)));
     }
@@ -47,7 +49,7 @@ pub(in crate::apply) fn request(
         }
         return reject(Message::KeyPending { key: subject, node: before.node_id });
     }
-    check_room(work, place, source, &counters)?;
+    check_pending_limits(work, scope, source, &counters)?;
     let request = EnrollmentRequest {
         subject,
         node_id,
@@ -58,19 +60,19 @@ pub(in crate::apply) fn request(
         denied: None,
         revision: work.entry.index,
     };
-    write(work, place, &request, &mut counters)?;
-    place.write_counters(work, &counters)?;
+    write(work, scope, &request, &mut counters)?;
+    scope.write_counters(work, &counters)?;
     Ok(Outcome::EnrollmentRequest(Box::new(request)))
 }
 
 /// Enforces the limits on pending requests. The per-source limit stops one address from taking all slots.
-fn check_room(
+fn check_pending_limits(
     work: &ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     source: &str,
     counters: &EnrollmentCounters,
 ) -> Decided<()> {
-    let FormationScope { org, app } = place;
+    let FormationScope { org, app } = scope;
     if query::requests_of_source(&work.rows, org, app, source)? >= REQUESTS_PER_SOURCE_MAX {
         return reject(Message::SourceRequestLimit { org: org.clone(), app: app.clone() });
     }
@@ -83,14 +85,14 @@ fn check_room(
 /// Denies a request. The denial is returned to the device until the request is purged.
 pub(in crate::apply) fn deny(work: &mut ApplyContext<'_>, command: DenyEnrollment) -> Decided {
     let DenyEnrollment { org_id, app_id, subject, reason } = command;
-    let place = FormationScope { org: &org_id, app: &app_id };
+    let scope = FormationScope { org: &org_id, app: &app_id };
     work.parent_formation(&org_id, &app_id)?;
     check_reason(&reason)?;
-    let mut counters = deadlines::settle(work, place)?;
-    let before = existing(work, place, &subject)?;
-    remove(work, place, &before, &mut counters)?;
+    let mut counters = deadlines::settle(work, scope)?;
+    let before = existing(work, scope, &subject)?;
+    remove(work, scope, &before, &mut counters)?;
     if counters.denied >= DENIED_PER_FORMATION_MAX {
-        deadlines::forget_oldest_denied(work, place, &mut counters)?;
+        deadlines::purge_oldest_denied(work, scope, &mut counters)?;
     }
     let denied = EnrollmentRequest {
         denied: Some(reason),
@@ -98,35 +100,35 @@ pub(in crate::apply) fn deny(work: &mut ApplyContext<'_>, command: DenyEnrollmen
         revision: work.entry.index,
         ..before
     };
-    write(work, place, &denied, &mut counters)?;
-    place.write_counters(work, &counters)?;
+    write(work, scope, &denied, &mut counters)?;
+    scope.write_counters(work, &counters)?;
     Ok(Outcome::EnrollmentRequest(Box::new(denied)))
 }
 
 /// Reverts a denial. A request that is already pending is unchanged.
 pub(in crate::apply) fn reopen(work: &mut ApplyContext<'_>, command: &ReopenEnrollment) -> Decided {
-    let place = FormationScope { org: &command.org_id, app: &command.app_id };
-    work.parent_formation(place.org, place.app)?;
-    let mut counters = deadlines::settle(work, place)?;
-    let mut request = existing(work, place, &command.subject)?;
+    let scope = FormationScope { org: &command.org_id, app: &command.app_id };
+    work.parent_formation(scope.org, scope.app)?;
+    let mut counters = deadlines::settle(work, scope)?;
+    let mut request = existing(work, scope, &command.subject)?;
     if request.denied.is_some() {
-        check_room(work, place, &request.source, &counters)?;
-        remove(work, place, &request, &mut counters)?;
+        check_pending_limits(work, scope, &request.source, &counters)?;
+        remove(work, scope, &request, &mut counters)?;
         request.denied = None;
         request.forgotten_at = work.entry.now.saturating_add(REQUEST_RETENTION_MS);
         request.revision = work.entry.index;
-        write(work, place, &request, &mut counters)?;
+        write(work, scope, &request, &mut counters)?;
     }
-    place.write_counters(work, &counters)?;
+    scope.write_counters(work, &counters)?;
     Ok(Outcome::EnrollmentRequest(Box::new(request)))
 }
 
 fn existing(
     work: &ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     subject: &PublicKey,
 ) -> Decided<EnrollmentRequest> {
-    let Some(request) = query::enrollment_request(&work.rows, place.org, place.app, subject)?
+    let Some(request) = query::enrollment_request(&work.rows, scope.org, scope.app, subject)?
     else {
         return reject(Message::RequestNotFound { key: *subject });
     };

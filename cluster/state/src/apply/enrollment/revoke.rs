@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{FormationScope, check_reason, deadlines};
-use crate::apply::work::{ApplyContext, Decided, echo, found, reject, shown};
+use crate::apply::work::{ApplyContext, Decided, echo, found, reject, truncated};
 use crate::command::RevokeCertificate;
 use crate::ids::{MeshNodeId, PublicKey};
 use crate::keys;
@@ -21,17 +21,17 @@ pub(in crate::apply) fn revoke(
     command: &RevokeCertificate,
 ) -> Decided {
     let RevokeCertificate { org_id, app_id, node_id, reason, eject, .. } = command;
-    let place = FormationScope { org: org_id, app: app_id };
+    let scope = FormationScope { org: org_id, app: app_id };
     work.parent_formation(org_id, app_id)?;
     check_reason(reason)?;
-    let mut counters = deadlines::settle(work, place)?;
+    let mut counters = deadlines::settle(work, scope)?;
     let newest = query::certificate(&work.rows, org_id, app_id, node_id)?;
-    let subject = whose(work, command, newest.as_ref())?;
+    let subject = key_to_revoke(work, command, newest.as_ref())?;
     let mut certificate = newest.filter(|newest| newest.subject == subject);
     match &mut certificate {
         Some(valid) if valid.revoked_at.is_none() => {
-            end(work, place, valid, &mut counters)?;
-            note(work, place, valid, principal, reason, None)?;
+            mark_revoked(work, scope, valid, &mut counters)?;
+            record_revocation(work, scope, valid, principal, reason, None)?;
         }
         _ => {
             let before = query::revocation(&work.rows, org_id, app_id, &subject)?;
@@ -46,13 +46,13 @@ pub(in crate::apply) fn revoke(
     let mut seen = BTreeSet::from([subject]);
     let mut ejected = if *eject { vec![subject] } else { Vec::new() };
     while let Some(delegate) = ejected.pop() {
-        for node in signed_by(work, place, &delegate)? {
+        for node in signed_by(work, scope, &delegate)? {
             let Some(mut other) = query::certificate(&work.rows, org_id, app_id, &node)? else {
                 continue;
             };
             if other.revoked_at.is_none() {
-                end(work, place, &mut other, &mut counters)?;
-                note(work, place, &other, principal, reason, Some(node_id.clone()))?;
+                mark_revoked(work, scope, &mut other, &mut counters)?;
+                record_revocation(work, scope, &other, principal, reason, Some(node_id.clone()))?;
                 others += 1;
             }
             // A node that was revoked earlier may still have signed other certificates.
@@ -61,13 +61,13 @@ pub(in crate::apply) fn revoke(
             }
         }
     }
-    place.write_counters(work, &counters)?;
+    scope.write_counters(work, &counters)?;
     work.effects.revocations = true;
     Ok(Outcome::Revoked { certificate: certificate.map(Box::new), others })
 }
 
 /// Returns the key to revoke: the specified key, or otherwise the current holder of the node ID.
-fn whose(
+fn key_to_revoke(
     work: &ApplyContext<'_>,
     command: &RevokeCertificate,
     newest: Option<&Certificate>,
@@ -92,10 +92,10 @@ fn whose(
 /// The mesh nodes whose certificates a delegate signed.
 fn signed_by(
     work: &ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     delegate: &PublicKey,
 ) -> Result<Vec<MeshNodeId>, ReadError> {
-    let (start, end) = keys::delegated_range(place.org, place.app, delegate);
+    let (start, end) = keys::delegated_range(scope.org, scope.app, delegate);
     let mut nodes = Vec::new();
     work.rows.scan(Space::DelegatedCertificate, &start, &end, false, &mut |key, _| {
         nodes.extend(keys::delegated_node(key));
@@ -105,30 +105,30 @@ fn signed_by(
 }
 
 /// Marks a certificate as revoked.
-fn end(
+fn mark_revoked(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     certificate: &mut Certificate,
     counters: &mut EnrollmentCounters,
 ) -> Result<(), ReadError> {
-    deadlines::unschedule(work, place, certificate)?;
+    deadlines::unschedule(work, scope, certificate)?;
     if certificate.is_valid_at(work.entry.now) {
         counters.certificates = counters.certificates.saturating_sub(1);
     }
     certificate.revoked_at = Some(work.entry.now);
-    place.write(work, certificate)
+    scope.write(work, certificate)
 }
 
 /// Records the revocation of a key.
-fn note(
+fn record_revocation(
     work: &mut ApplyContext<'_>,
-    place: FormationScope<'_>,
+    scope: FormationScope<'_>,
     certificate: &Certificate,
     principal: &str,
     reason: &str,
     ejected_with: Option<MeshNodeId>,
 ) -> Result<(), ReadError> {
-    let FormationScope { org, app } = place;
+    let FormationScope { org, app } = scope;
     let Certificate { subject, node_id, serial, .. } = certificate;
     let node = keys::certificate(org, app, node_id);
     work.rows.put(Space::RevokedNode, node, subject.0.to_vec())?;
@@ -137,7 +137,7 @@ fn note(
         node_id: node_id.clone(),
         serial: *serial,
         revoked_at: work.entry.now,
-        revoked_by: shown(principal).to_owned(),
+        revoked_by: truncated(principal).to_owned(),
         reason: reason.to_owned(),
         ejected_with,
     };

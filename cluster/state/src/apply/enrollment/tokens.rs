@@ -1,7 +1,7 @@
 //! Applies the commands that create, revoke and delete enrollment tokens.
 
 use super::{FormationScope, deadlines};
-use crate::apply::work::{ApplyContext, Decided, echo, found, reject, shown};
+use crate::apply::work::{ApplyContext, Decided, echo, found, reject, truncated};
 use crate::command::{CreateToken, DeleteToken, RevokeToken};
 use crate::ids::{OrgId, TokenId};
 use crate::keys;
@@ -18,19 +18,19 @@ pub(in crate::apply) fn create_token(
     command: CreateToken,
 ) -> Decided {
     work.parent_organization(&command.org_id)?;
-    let place = FormationScope { org: &command.org_id, app: &command.app_id };
-    work.parent_formation(place.org, place.app)?;
+    let scope = FormationScope { org: &command.org_id, app: &command.app_id };
+    work.parent_formation(scope.org, scope.app)?;
     check(work, &command)?;
-    if query::token(&work.rows, place.org, &command.token_id)?.is_some() {
+    if query::token(&work.rows, scope.org, &command.token_id)?.is_some() {
         return reject(Message::TokenExists { token: echo(command.token_id.as_str()) });
     }
-    let mut counters = deadlines::settle(work, place)?;
+    let mut counters = deadlines::settle(work, scope)?;
     if counters.tokens >= TOKENS_PER_FORMATION_MAX {
         return reject(Message::TokenLimit);
     }
     counters.tokens += 1;
-    place.write_counters(work, &counters)?;
-    let key = keys::formation_token(place.org, place.app, &command.token_id);
+    scope.write_counters(work, &counters)?;
+    let key = keys::formation_token(scope.org, scope.app, &command.token_id);
     work.rows.put(Space::FormationToken, key, Vec::new())?;
     let token = EnrollmentToken {
         token_id: command.token_id,
@@ -45,7 +45,7 @@ pub(in crate::apply) fn create_token(
         permissions: command.permissions,
         certificate_validity_ms: command.certificate_validity_ms,
         created_at: work.entry.now,
-        created_by: shown(principal).to_owned(),
+        created_by: truncated(principal).to_owned(),
         revoked: false,
     };
     write(work, token)
@@ -68,10 +68,10 @@ pub(in crate::apply) fn delete_token(
 ) -> Decided {
     let DeleteToken { org_id, token_id } = command;
     let token = existing(work, org_id, token_id)?;
-    let place = FormationScope { org: org_id, app: &token.app_id };
-    let mut counters = deadlines::settle(work, place)?;
+    let scope = FormationScope { org: org_id, app: &token.app_id };
+    let mut counters = deadlines::settle(work, scope)?;
     counters.tokens = counters.tokens.saturating_sub(1);
-    place.write_counters(work, &counters)?;
+    scope.write_counters(work, &counters)?;
     let key = keys::formation_token(org_id, &token.app_id, token_id);
     work.rows.delete(Space::FormationToken, key)?;
     work.rows.delete(Space::EnrollmentToken, keys::token(org_id, token_id))?;
@@ -79,8 +79,8 @@ pub(in crate::apply) fn delete_token(
 }
 
 fn existing(work: &ApplyContext<'_>, org: &OrgId, token: &TokenId) -> Decided<EnrollmentToken> {
-    let there = query::token(&work.rows, org, token)?;
-    found(there, || Message::TokenNotFound { token: echo(token.as_str()) })
+    let record = query::token(&work.rows, org, token)?;
+    found(record, || Message::TokenNotFound { token: echo(token.as_str()) })
 }
 
 fn write(work: &mut ApplyContext<'_>, token: EnrollmentToken) -> Decided {

@@ -53,18 +53,18 @@ fn one_credential_certifies_one_key_and_a_rejection_does_not_consume_it() {
     let first = certificate(&cluster.done(issue("acme", "alpha", short, proof.clone())));
     assert_eq!(first.grounds, Grounds::Provider(voucher("first")));
     assert_eq!(certificate(&cluster.done(enroll("n1", 1, proof.clone()))), first);
-    assert_eq!(cluster.refused(enroll("n2", 2, proof.clone())), code::PROOF_USED);
+    assert_eq!(cluster.rejected(enroll("n2", 2, proof.clone())), code::PROOF_USED);
     cluster.now += 1000;
     assert_eq!(certificate(&cluster.done(enroll("n1", 1, proof.clone()))).generation, 2);
 
     cluster.now += 2 * HOUR_MS;
     let second = enroll("n2", 2, judged(&cluster, "second"));
     set_quotas(&mut cluster, 1, 100);
-    assert_eq!(cluster.refused(second.clone()), code::QUOTA_EXCEEDED);
+    assert_eq!(cluster.rejected(second.clone()), code::QUOTA_EXCEEDED);
     set_quotas(&mut cluster, 9, 100);
     cluster.done(second);
     assert_eq!(cluster.rows.of(Space::UsedProof).len(), 1, "the expired credential is purged");
-    assert_eq!(cluster.refused(enroll("n3", 3, proof)), code::PROOF_USED);
+    assert_eq!(cluster.rejected(enroll("n3", 3, proof)), code::PROOF_USED);
 }
 
 #[test]
@@ -79,12 +79,15 @@ fn rule_evaluation_is_valid_only_while_provider_rules_and_policy_are_unchanged()
     ] {
         let mut cluster = cluster.clone();
         cluster.done(meanwhile);
-        assert_eq!(cluster.refused(enroll("n1", 1, proof.clone())), code);
+        assert_eq!(cluster.rejected(enroll("n1", 1, proof.clone())), code);
     }
     let higher = SignedCertificate { tier: Tier::Enterprise, ..signed("n1", 1) };
-    assert_eq!(cluster.refused(issue("acme", "alpha", higher, proof.clone())), code::RULES_CHANGED);
+    assert_eq!(
+        cluster.rejected(issue("acme", "alpha", higher, proof.clone())),
+        code::RULES_CHANGED
+    );
     let mut older = Cluster::with_acme_at(IDENTITY_FROM - 1);
-    assert_eq!(older.refused(enroll("n1", 1, proof)), code::VERSION_NOT_ENABLED);
+    assert_eq!(older.rejected(enroll("n1", 1, proof)), code::VERSION_NOT_ENABLED);
 }
 
 #[test]
@@ -110,7 +113,7 @@ fn rules_are_ordered_bounded_and_deleted_with_their_owner() {
         (RuleTerms { app_id: Some(app("ghost")), ..rule_terms() }, code::FORMATION_NOT_FOUND),
         (RuleTerms { idp_id: Some("ghost".into()), ..rule_terms() }, code::NOT_FOUND),
     ] {
-        assert_eq!(cluster.refused(change_rule("R1", RuleChange::Replace(terms))), code);
+        assert_eq!(cluster.rejected(change_rule("R1", RuleChange::Replace(terms))), code);
     }
     let deleted = cluster.done(make::delete_formation("acme", "alpha"));
     assert_eq!(order(&cluster), ["R3"]);
@@ -118,7 +121,7 @@ fn rules_are_ordered_bounded_and_deleted_with_their_owner() {
     for number in 1..RULES_MAX {
         cluster.done(create(&number.to_string(), everywhere.clone()));
     }
-    assert_eq!(cluster.refused(create("more", everywhere)), code::QUOTA_EXCEEDED);
+    assert_eq!(cluster.rejected(create("more", everywhere)), code::QUOTA_EXCEEDED);
     cluster.done(make::delete_organization("acme"));
     assert!(order(&cluster).is_empty() && cluster.rows.of(Space::RulesRevision).is_empty());
 }

@@ -64,7 +64,7 @@ fn a_token_with_one_use_certifies_one_key() {
         let command = enroll(&format!("n{number}"), number, by_token("T1"));
         match cluster.send(command).outcome {
             Outcome::Certificate(_) => enrolled += 1,
-            Outcome::Refused(refusal) => assert_eq!(refusal.code, code::TOKEN_REFUSED),
+            Outcome::Refused(rejection) => assert_eq!(rejection.code, code::TOKEN_REFUSED),
             other => panic!("{other:?}"),
         }
     }
@@ -112,14 +112,14 @@ fn a_revoked_or_expired_token_admits_nobody() {
     let mut cluster = Cluster::with_acme();
     cluster.done(create_token("acme", "alpha", "T1", None));
     cluster.done(revoke_token("acme", "T1"));
-    assert_eq!(cluster.refused(enroll("n1", 1, by_token("T1"))), code::TOKEN_REFUSED);
+    assert_eq!(cluster.rejected(enroll("n1", 1, by_token("T1"))), code::TOKEN_REFUSED);
     let expires_at = Some(cluster.now + 10);
     let new = crate::support::enroll::new_token("acme", "alpha", "T2");
     cluster.done(Command::CreateToken(CreateToken { expires_at, ..new }));
     cluster.now += 9;
     cluster.done(enroll("n1", 1, by_token("T2")));
     cluster.now += 1;
-    assert_eq!(cluster.refused(enroll("n2", 2, by_token("T2"))), code::TOKEN_REFUSED);
+    assert_eq!(cluster.rejected(enroll("n2", 2, by_token("T2"))), code::TOKEN_REFUSED);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_tokens_tier_and_permissions_are_those_of_its_certificates() {
     let higher = SignedCertificate { tier: Tier::Enterprise, ..signed("n1", 1) };
     for wished in [more, higher] {
         let command = issue("acme", "alpha", wished, by_token("T1"));
-        assert_eq!(cluster.refused(command), code::TOKEN_REFUSED);
+        assert_eq!(cluster.rejected(command), code::TOKEN_REFUSED);
     }
 }
 
@@ -141,7 +141,7 @@ fn tokens_and_certificates_are_deleted_with_their_formation() {
     cluster.done(enroll("n1", 1, by_token("T1")));
     cluster.done(make::delete_formation("acme", "alpha"));
     cluster.done(make::create_formation("acme", "alpha", "00000002"));
-    assert_eq!(cluster.refused(enroll("n2", 2, by_token("T1"))), code::TOKEN_REFUSED);
+    assert_eq!(cluster.rejected(enroll("n2", 2, by_token("T1"))), code::TOKEN_REFUSED);
     assert_eq!((stored(&cluster, "n1"), counted(&cluster)), (None, 0));
 }
 
@@ -153,15 +153,15 @@ fn the_quota_counts_certificates_that_are_valid_now() {
     cluster.done(issue("acme", "alpha", short, Entitlement::Operator));
     cluster.done(enroll("n2", 2, Entitlement::Operator));
     cluster.now += 9;
-    assert_eq!(cluster.refused(enroll("n3", 3, Entitlement::Operator)), code::QUOTA_EXCEEDED);
+    assert_eq!(cluster.rejected(enroll("n3", 3, Entitlement::Operator)), code::QUOTA_EXCEEDED);
     cluster.now += 1;
     cluster.done(enroll("n3", 3, Entitlement::Operator));
     assert_eq!(counted(&cluster), 2);
     cluster.done(revoke("acme", "alpha", "n2", false));
     cluster.done(enroll("n4", 4, Entitlement::Operator));
-    assert_eq!(cluster.refused(enroll("n5", 5, Entitlement::Operator)), code::QUOTA_EXCEEDED);
+    assert_eq!(cluster.rejected(enroll("n5", 5, Entitlement::Operator)), code::QUOTA_EXCEEDED);
     // A node whose certificate expired counts against the quota again when it returns.
-    assert_eq!(cluster.refused(enroll("n1", 1, Entitlement::Operator)), code::QUOTA_EXCEEDED);
+    assert_eq!(cluster.rejected(enroll("n1", 1, Entitlement::Operator)), code::QUOTA_EXCEEDED);
 }
 
 #[test]
@@ -176,8 +176,8 @@ fn no_hour_has_more_enrollments_than_the_quota_and_operators_are_not_locked_out(
         let command = enroll(&format!("n{number}"), number, Entitlement::Open);
         match cluster.send(command).outcome {
             Outcome::Certificate(_) => enrolled.push(cluster.now),
-            Outcome::Refused(refusal) => {
-                assert_eq!(refusal.code, code::ENROLLMENT_QUOTA_EXCEEDED);
+            Outcome::Refused(rejection) => {
+                assert_eq!(rejection.code, code::ENROLLMENT_QUOTA_EXCEEDED);
                 cluster.done(enroll(&format!("n{number}"), number, Entitlement::Operator));
             }
             other => panic!("{other:?}"),
@@ -203,7 +203,7 @@ fn flooding_an_open_formation_leaves_half_of_the_quota_for_others() {
     }
     // The organization's total quota is still enforced exactly.
     let one_more = issue("acme", "beta", signed("n106", 106), by_token("T1"));
-    assert_eq!(cluster.refused(one_more), code::ENROLLMENT_QUOTA_EXCEEDED);
+    assert_eq!(cluster.rejected(one_more), code::ENROLLMENT_QUOTA_EXCEEDED);
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn expired_certificate_reserves_its_node_id_until_it_is_purged() {
     let short = SignedCertificate { expires_at: cluster.now + 10, ..signed("n1", 1) };
     cluster.done(issue("acme", "alpha", short, Entitlement::Operator));
     cluster.now += CERTIFICATE_RETENTION_MS;
-    assert_eq!(cluster.refused(enroll("n1", 2, Entitlement::Operator)), code::NODE_ID_TAKEN);
+    assert_eq!(cluster.rejected(enroll("n1", 2, Entitlement::Operator)), code::NODE_ID_TAKEN);
     cluster.now += 2 * 60_000;
     cluster.done(enroll("n1", 2, Entitlement::Operator));
     assert_eq!(stored(&cluster, "n1").unwrap().subject, key(2));
@@ -233,11 +233,11 @@ fn a_renewal_keeps_the_identity_and_counts_generations() {
         current = certificate(&cluster.done(command.clone()));
         assert_eq!((current.generation, counted(&cluster)), (generation, 1));
         assert!(current.serial > before);
-        assert_eq!(cluster.refused(command), code::PRECONDITION_FAILED);
+        assert_eq!(cluster.rejected(command), code::PRECONDITION_FAILED);
     }
     let more = SignedCertificate { permissions: permission::ALL, ..until(cluster.now + 99) };
     let command = renew("acme", "alpha", more, current.serial);
-    assert_eq!(cluster.refused(command), code::INVALID_CERTIFICATE);
+    assert_eq!(cluster.rejected(command), code::INVALID_CERTIFICATE);
     let soon = |until| {
         let (org, app) = (org("acme"), app("alpha"));
         query::certificates_expiring(&cluster.rows, &org, &app, cluster.now, until, 9).unwrap()
@@ -275,7 +275,7 @@ fn certificate_is_renewed_once_after_two_thirds_of_its_lifetime() {
 fn every_decision_on_a_certificate_has_its_audit_entry() {
     let mut cluster = Cluster::with_acme();
     let issued = cluster.done(enroll("n1", 1, Entitlement::Operator));
-    cluster.refused(enroll("n1", 2, Entitlement::Operator));
+    cluster.rejected(enroll("n1", 2, Entitlement::Operator));
     cluster.done(revoke("acme", "alpha", "n1", true));
     let entries = query::audit_entries(&cluster.rows, Some(&org("acme")), None, 3).unwrap();
     let seen: Vec<_> =

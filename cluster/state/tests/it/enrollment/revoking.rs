@@ -25,7 +25,7 @@ fn a_revoked_key_is_never_certified_again_and_its_node_id_is_free_for_another() 
     cluster.done(revoke("acme", "alpha", "n1", false));
     cluster.done(enroll("n1", 2, Entitlement::Operator));
     cluster.now += 2 * CERTIFICATE_RETENTION_MS;
-    assert_eq!(cluster.refused(enroll("n9", 1, Entitlement::Operator)), code::KEY_REVOKED);
+    assert_eq!(cluster.rejected(enroll("n9", 1, Entitlement::Operator)), code::KEY_REVOKED);
     let revoked = query::revocations(&cluster.rows, &org("acme"), &app("alpha"), None, 10).unwrap();
     let [revocation] = revoked.as_slice() else { panic!("{revoked:?}") };
     assert_eq!((revocation.subject, revocation.reason.as_str()), (key(1), "it was stolen"));
@@ -49,7 +49,7 @@ fn ejecting_a_delegate_revokes_all_that_it_and_its_delegates_signed() {
     let more =
         SignedCertificate { issuer: key(2), permissions: permission::ALL, ..signed("n5", 5) };
     let command = issue("acme", "alpha", more, Entitlement::Delegate);
-    assert_eq!(cluster.refused(command), code::ISSUER_REFUSED);
+    assert_eq!(cluster.rejected(command), code::ISSUER_REFUSED);
 
     // Revoking the delegate leaves the certificates that it signed; a later ejection revokes them.
     cluster.done(revoke("acme", "alpha", "n1", false));
@@ -71,7 +71,7 @@ fn what_a_revoked_delegate_signed_is_ejected_after_another_key_took_its_node_id(
     delegated(&mut cluster, "lead", 3, 0xff);
     delegated(&mut cluster, "n4", 4, 3);
     // Ejecting by node ID alone would eject the replacement's key.
-    assert_eq!(cluster.refused(revoke("acme", "alpha", "lead", true)), code::NODE_ID_TAKEN);
+    assert_eq!(cluster.rejected(revoke("acme", "alpha", "lead", true)), code::NODE_ID_TAKEN);
     let outcome = cluster.done(eject("acme", "alpha", "lead", 1)).outcome;
     assert_eq!(outcome, Outcome::Revoked { certificate: None, others: 1 });
     let is_revoked = |cluster: &Cluster, node| stored(cluster, node).unwrap().revoked_at.is_some();
@@ -104,7 +104,7 @@ fn delegate_cannot_grant_a_higher_tier_than_its_own() {
         issue("acme", "alpha", certificate, Entitlement::Delegate)
     };
     for higher in [Tier::Enterprise, Tier::Regional] {
-        assert_eq!(cluster.refused(of_tier(higher)), code::ISSUER_REFUSED);
+        assert_eq!(cluster.rejected(of_tier(higher)), code::ISSUER_REFUSED);
     }
     cluster.done(of_tier(Tier::Edge));
 }

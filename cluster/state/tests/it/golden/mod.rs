@@ -110,7 +110,7 @@ pub(crate) fn change() -> NewEvent {
     make::change("c2", &["c1"])
 }
 
-fn refusal() -> Refusal {
+fn rejection() -> Refusal {
     Refusal::new(RefusalKind::Conflict, code::ALREADY_EXISTS, "it exists already")
 }
 
@@ -137,9 +137,9 @@ fn samples() -> Samples {
         Outcome::Sink(Box::new(sink())),
         Outcome::EpochClaimed(Epoch(300)),
         Outcome::Appended { first: 1, last: 2, known: 3 },
-        Outcome::Refused(refusal()),
+        Outcome::Refused(rejection()),
     ]);
-    samples.add("full", &refusal());
+    samples.add("full", &rejection());
     use RefusalKind as Kind;
     samples.add_variants(&[
         Kind::Invalid,

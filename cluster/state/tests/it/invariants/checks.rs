@@ -36,7 +36,7 @@ impl Checks {
         clock_moves_forward(before, cluster);
         let repeated = applied.index + 1 < cluster.next_index();
         nothing_is_newer_than_the_cluster(before, envelope, repeated, applied, rows);
-        kept_answers_and_expiries_match(rows);
+        idempotency_records_and_expiries_match(rows);
         mesh_ids_match_formations(rows);
         slots_match_formations(before, rows);
         enrolling::no_token_outlives_its_formation(rows);
@@ -164,8 +164,8 @@ fn clock_moves_forward(before: &Rows, cluster: &Cluster) {
     assert!(old.forgotten_before <= new.forgotten_before && new.forgotten_before <= new.now);
 }
 
-fn kept_answers_and_expiries_match(rows: &Rows) {
-    let answers = rows.of(Space::Idempotency).into_iter().map(|(key, value)| {
+fn idempotency_records_and_expiries_match(rows: &Rows) {
+    let records = rows.of(Space::Idempotency).into_iter().map(|(key, value)| {
         let record: IdempotencyRecord =
             codec::decode_exact(value).expect("a valid idempotency record");
         (record.expires_at, key)
@@ -174,7 +174,7 @@ fn kept_answers_and_expiries_match(rows: &Rows) {
         .of(Space::IdempotencyExpiry)
         .into_iter()
         .map(|(key, _)| keys::idempotency_of_expiry(key).expect("a valid expiry key"));
-    assert_eq!(answers.collect::<BTreeSet<_>>(), expiries.collect::<BTreeSet<_>>());
+    assert_eq!(records.collect::<BTreeSet<_>>(), expiries.collect::<BTreeSet<_>>());
     let forgotten = query::clock(rows).expect("rows in memory are read").forgotten_before;
     assert!(rows.of(Space::IdempotencyExpiry).first().is_none_or(|(key, _)| {
         keys::idempotency_of_expiry(key).is_some_and(|(time, _)| time >= forgotten)

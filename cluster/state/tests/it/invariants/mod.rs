@@ -24,7 +24,7 @@ const TRACE: [Space; 5] =
     [Space::Cluster, Space::Audit, Space::AuditHead, Space::Idempotency, Space::IdempotencyExpiry];
 
 /// Maximum number of runs within which every kind of command must succeed once.
-const MOST_RUNS: usize = 4_000;
+const RUNS_MAX: usize = 4_000;
 
 /// Applies steps. `check` receives the rows before each step, the result, and the cluster after it.
 fn run(
@@ -59,9 +59,9 @@ proptest! {
         let mut checks = Checks::default();
         run(&steps, |before, envelope, applied, cluster| {
             checks.after(before, envelope, applied, cluster);
-            if let Outcome::Refused(refusal) = &applied.outcome {
+            if let Outcome::Refused(rejection) = &applied.outcome {
                 let keeps_parts =
-                    matches!(refusal.kind, RefusalKind::Fenced | RefusalKind::Unavailable);
+                    matches!(rejection.kind, RefusalKind::Fenced | RefusalKind::Unavailable);
                 if keeps_parts {
                     assert_eq!(before.without(&TRACE), cluster.rows.without(&TRACE));
                 } else {
@@ -70,7 +70,7 @@ proptest! {
                     let parts = before.of(Space::ChangePart);
                     assert!(cluster.rows.of(Space::ChangePart).iter().all(|part| parts.contains(part)));
                 }
-                if refusal.kind == RefusalKind::Fenced {
+                if rejection.kind == RefusalKind::Fenced {
                     let audit = |rows: &Rows| rows.of(Space::Audit).len();
                     assert_eq!(audit(before), audit(&cluster.rows));
                 }
@@ -115,7 +115,7 @@ fn every_kind_of_command_succeeds_in_generated_steps() {
         .collect();
     let mut runner = TestRunner::deterministic();
     // Most commands succeed within a few runs, but a denial needs a pending request.
-    for _ in 0..MOST_RUNS {
+    for _ in 0..RUNS_MAX {
         if missing.is_empty() {
             return;
         }
@@ -128,5 +128,5 @@ fn every_kind_of_command_succeeds_in_generated_steps() {
             }
         });
     }
-    assert!(missing.is_empty(), "never succeeded in {MOST_RUNS} runs: {missing:?}");
+    assert!(missing.is_empty(), "never succeeded in {RUNS_MAX} runs: {missing:?}");
 }

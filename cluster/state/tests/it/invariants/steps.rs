@@ -46,7 +46,7 @@ pub(crate) enum Action {
     DeleteSink,
     Settings,
     RaiseVersion,
-    Refusals,
+    Rejections,
     Initialize,
     Claim,
     Append(Vec<(usize, Vec<u8>)>),
@@ -93,7 +93,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Action::DeleteSink),
         1 => Just(Action::Settings),
         1 => Just(Action::RaiseVersion),
-        1 => Just(Action::Refusals),
+        1 => Just(Action::Rejections),
         1 => Just(Action::Initialize),
         1 => Just(Action::Claim),
         12 => batches.prop_map(Action::Append),
@@ -210,7 +210,7 @@ impl Step {
                 let version = FIRST_VERSION + number as u16 % versions;
                 Command::RaiseVersion(RaiseVersion { fence, version })
             }
-            Action::Refusals => make::refusals(&[Some(org_id), None]),
+            Action::Rejections => make::refusals(&[Some(org_id), None]),
             Action::Initialize => Command::InitializeCluster(InitializeCluster {
                 term: cluster.term,
                 settings: make::settings(),

@@ -187,17 +187,17 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn done(&mut self, command: Command) -> Applied {
         let applied = self.send(command.clone());
-        if let Outcome::Refused(refusal) = &applied.outcome {
-            panic!("{command:?} was rejected: {refusal:?}");
+        if let Outcome::Refused(rejection) = &applied.outcome {
+            panic!("{command:?} was rejected: {rejection:?}");
         }
         applied
     }
 
     /// Applies a command that must be rejected; returns the code.
     #[track_caller]
-    pub(crate) fn refused(&mut self, command: Command) -> String {
+    pub(crate) fn rejected(&mut self, command: Command) -> String {
         match self.send(command.clone()).outcome {
-            Outcome::Refused(refusal) => refusal.code,
+            Outcome::Refused(rejection) => rejection.code,
             outcome => panic!("{command:?} was not rejected: {outcome:?}"),
         }
     }
