@@ -64,6 +64,6 @@ pub fn validity(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, S
 
 /// Calls [`tls::validate`] and returns the error as text.
 #[doc(hidden)]
-pub fn check(files: &PeerTls, own_address: &str) -> Result<(), String> {
+pub fn check_peer_tls(files: &PeerTls, own_address: &str) -> Result<(), String> {
     tls::validate(files, own_address).map_err(|error| error.to_string())
 }

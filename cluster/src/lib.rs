@@ -84,4 +84,4 @@ pub use store::tap_changes::{KeyDepth, Touched};
 pub use transport::tls::validate as validate_peer_tls;
 
 #[doc(hidden)]
-pub use compat::check as check_peer_tls;
+pub use compat::check_peer_tls;

@@ -25,8 +25,6 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::connection::TcpStream;
-#[doc(hidden)]
-pub use crate::compat::check;
 use crate::config::PeerTls;
 use crate::error::PeerTlsError;
 use crate::pem::{

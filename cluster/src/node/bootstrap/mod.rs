@@ -21,7 +21,7 @@ use super::departure::Exit;
 use super::handshake::HandshakeClient;
 use super::membership::message::result_from_wire;
 use super::membership::request::ChangeResult;
-use super::readiness::{Readiness, ready};
+use super::readiness::{Readiness, check_readiness};
 use crate::config::ClusterConfig;
 use crate::error::StartError;
 use crate::membership::{Founders, MembershipError, code};
@@ -266,9 +266,9 @@ impl Bootstrapper<'_> {
                 error.to_string(),
             )),
             Err(_) => Err(MembershipError::Unavailable(
-                ready(self.core, self.readiness, self.apply_lag_max)
+                check_readiness(self.core, self.readiness, self.apply_lag_max)
                     .err()
-                    .unwrap_or_else(|| "timed out".to_owned()),
+                    .map_or_else(|| "timed out".to_owned(), |error| error.to_string()),
             )),
         }
     }
