@@ -340,8 +340,13 @@ impl Journal for ReplicatedJournal {
             return Err(WorkError::Retryable("the cluster upgrade is not finished".to_owned()));
         }
         let (org_id, sink_id) = (sink.org_id.clone(), sink.sink_id.clone());
-        let command =
-            ReportSink { fence: self.work.fence, org_id, sink_id, revision: sink.revision, update };
+        let command = ReportSink {
+            fence: self.work.fence,
+            org_id,
+            sink_id,
+            revision: sink.revision,
+            news: update,
+        };
         self.propose(Command::ReportSink(command)).await
     }
 

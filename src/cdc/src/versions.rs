@@ -27,15 +27,15 @@ pub fn summary(
     name: impl Fn(&PublicKey) -> Result<String, ReadError>,
 ) -> Result<String, ReadError> {
     let alternatives = divergence.alternatives.iter();
-    let all = std::iter::once((heads, &divergence.sink_positions, Some(content))).chain(
-        alternatives.map(|one| (one.heads.as_slice(), &one.sink_positions, one.content.as_deref())),
+    let all = std::iter::once((heads, &divergence.holders, Some(content))).chain(
+        alternatives.map(|one| (one.heads.as_slice(), &one.holders, one.content.as_deref())),
     );
     let mut versions = Vec::new();
-    for (heads, sink_positions, content) in all {
+    for (heads, holders, content) in all {
         versions.push(Version {
             heads: heads.iter().map(Hash32::to_string).collect(),
             current: versions.is_empty(),
-            held_by: sink_positions.iter().map(&name).collect::<Result<_, _>>()?,
+            held_by: holders.iter().map(&name).collect::<Result<_, _>>()?,
             content: content.and_then(|text| serde_json::from_str(text).ok()),
         });
     }
