@@ -1,14 +1,22 @@
 //! `certificate`: the certificates that admit devices to a formation's mesh.
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::query::{
+    AffectedDevicesQuery, DevicesQuery, ExpiringQuery, ScopeQuery,
+};
+use peat_gateway_api_types::{
+    Access, CertificateBody, CertificateView, DeviceView, RegistrationBody, RevocationBody,
+    RevocationView, RevokedView,
+};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::confirm::{Confirm, affected_devices};
+use super::confirm::Confirm;
+use super::fields::columns;
 use super::grant::Grant;
 use super::output::Column;
-use super::{Call, Connection, Failure, Session, amount, output};
+use super::{Connection, Context, Failure, amount};
 
 /// Arguments of `certificate`.
 #[derive(Args, Debug)]
@@ -96,129 +104,122 @@ enum Verb {
     Revocations,
 }
 
-const COLUMNS: &[Column] = &[
-    ("DEVICE", "/peer_id"),
-    ("KEY", "/fingerprint"),
-    ("TIER", "/tier"),
-    ("PERMISSIONS", "/permissions"),
-    ("GENERATION", "/generation"),
-    ("EXPIRES", "/expires_at"),
-    ("REVOKED", "/revoked"),
-    ("ADMITTED BY", "/grounds"),
-    ("ISSUED BY", "/issued_by"),
-];
+const COLUMNS: &[Column] = columns! { CertificateView:
+    ("DEVICE", peer_id),
+    ("KEY", fingerprint),
+    ("TIER", (rights).tier),
+    ("PERMISSIONS", (rights).permissions),
+    ("GENERATION", generation),
+    ("EXPIRES", expires_at),
+    ("REVOKED", revoked),
+    ("ADMITTED BY", grounds),
+    ("ISSUED BY", issued_by),
+};
 
-const REVOKED_COLUMNS: &[Column] = &[
-    ("DEVICE", "/peer_id"),
-    ("KEY", "/public_key"),
-    ("REVOKED", "/revoked_at"),
-    ("OTHERS REVOKED", "/others"),
-];
+/// The leading columns of a list that spans formations.
+const SCOPE_COLUMNS: &[Column] = columns! { DeviceView: ("ORG", org_id), ("FORMATION", app_id) };
 
-const REVOCATION_COLUMNS: &[Column] = &[
-    ("KEY", "/public_key"),
-    ("DEVICE", "/node_id"),
-    ("REVOKED", "/revoked_at"),
-    ("REVOKED BY", "/revoked_by"),
-    ("EJECTED WITH", "/ejected_with"),
-    ("REASON", "/reason"),
-];
+const REVOKED_COLUMNS: &[Column] = columns! { RevokedView:
+    ("DEVICE", (certificate)?.peer_id),
+    ("KEY", (certificate)?.public_key),
+    ("REVOKED", (certificate)?.revoked_at),
+    ("OTHERS REVOKED", others),
+};
+
+const REVOCATION_COLUMNS: &[Column] = columns! { RevocationView:
+    ("KEY", public_key),
+    ("DEVICE", node_id),
+    ("REVOKED", revoked_at),
+    ("REVOKED BY", revoked_by),
+    ("EJECTED WITH", ejected_with),
+    ("REASON", reason),
+};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
+    let context = arguments.connection.connect(&Process)?;
     if let (Verb::List { expiring_within }, None) = (&arguments.verb, &arguments.formation) {
-        let call = super::overview::with(
-            Call::get(&["certificates"]),
-            "expiring_within_ms",
-            *expiring_within,
-        );
-        return super::overview::list(&session, call, arguments.org, COLUMNS).await;
+        let request = requests::list_all_certificates()
+            .query(&DevicesQuery { name: None, expiring_within_ms: *expiring_within })
+            .query(&ScopeQuery { org_id: arguments.org, app_id: None });
+        return context.list(request, &[SCOPE_COLUMNS, COLUMNS].concat()).await;
     }
     let org = super::required_org(arguments.org.as_deref())?;
     let app = super::required_formation(arguments.formation.as_deref())?;
-    let call = match arguments.verb {
+    let request = match arguments.verb {
         Verb::List { expiring_within } => {
-            let mut call = Call::get(&super::of_formation(org, app, &["certificates"]));
-            if let Some(within) = expiring_within {
-                call = call.query("expiring_within_ms", within);
-            }
-            let found = session.client.list(call).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &found))?);
+            let query = ExpiringQuery { expiring_within_ms: expiring_within };
+            return context
+                .list(requests::list_certificates(org, app).query(&query), COLUMNS)
+                .await;
         }
         Verb::Revocations => {
-            let found = session
-                .client
-                .list(Call::get(&super::of_formation(org, app, &["revocations"])))
-                .await?;
-            return Ok(output::write(&session.rows(REVOCATION_COLUMNS, &found))?);
+            return context.list(requests::list_revocations(org, app), REVOCATION_COLUMNS).await;
         }
-        Verb::Get { node } => Call::get(&super::of_formation(org, app, &["certificates", &node])),
+        Verb::Get { node } => requests::get_certificate(org, app, node),
         Verb::Issue { node, public_key, grant } => {
-            let mut body = grant.fields();
-            body.insert("node_id".into(), node.into());
-            body.insert("public_key".into(), public_key.into());
-            Call::new(Method::POST, &super::of_formation(org, app, &["certificates"]))
-                .body(Value::Object(body))
+            let body = CertificateBody { public_key: Some(public_key), ..grant.certificate(node) };
+            requests::issue_certificate(org, app, &body)
         }
-        Verb::Certify { nodes, connected, grant } => {
+        Verb::Certify { nodes, connected, mut grant } => {
+            // These devices can't renew a certificate.
+            grant.valid_for.get_or_insert(0);
             let mut issued = Vec::new();
             let result =
-                certify(&session, (org, app), (nodes, connected), &grant, &mut issued).await;
+                certify(&context, (org, app), (nodes, connected), &grant, &mut issued).await;
             // Print these even after a failure, so that the operator sees which certificates were issued.
-            output::write(&session.rows(COLUMNS, &issued))?;
+            context.print_rows(COLUMNS, &issued)?;
             return result;
         }
         Verb::Register { certificate } => {
-            let body = json!({ "certificate": certificate });
-            Call::new(Method::POST, &super::of_formation(org, app, &["delegated-certificates"]))
-                .body(body)
+            requests::register_certificate(org, app, &RegistrationBody { certificate })
         }
         Verb::Revoke { node, reason, eject, public_key, confirm } => {
-            let preview = affected_devices(org, app).query("revoke", &node).query("eject", eject);
-            confirm.preview(&session, preview.query_if("public_key", public_key.as_ref())).await?;
-            let path = super::of_formation(org, app, &["certificates", &node, "revoke"]);
-            let body = json!({"reason": reason, "eject": eject, "public_key": public_key});
-            let revoked = session.client.call(Call::new(Method::POST, &path).body(body)).await?;
+            let preview = requests::list_affected_devices(org, app).query(&AffectedDevicesQuery {
+                mesh_access: None,
+                revoke: Some(node.clone()),
+                public_key: public_key.clone(),
+                eject: Some(eject),
+            });
+            confirm.preview(&context, preview).await?;
+            let body = RevocationBody { reason, eject, public_key };
+            let revoked =
+                context.client.send(requests::revoke_certificate(org, app, node, &body)).await?;
             eprintln!(
                 "note: a revoked device's writes still arrive if a neighbor relays them; `received_from` then names the neighbor"
             );
-            return Ok(output::write(&session.record(REVOKED_COLUMNS, &revoked.body))?);
+            return context.print_record(REVOKED_COLUMNS, revoked.json());
         }
     };
-    let certificate = session.client.call(call).await?.body;
-    Ok(output::write(&session.record(COLUMNS, &certificate))?)
+    context.show(request, COLUMNS).await
 }
 
 /// Certifies devices by node name, and then the connected ones. Adds each certificate to `issued`.
 async fn certify(
-    session: &Session,
+    context: &Context,
     (org, app): (&str, &str),
     (nodes, connected): (Vec<String>, bool),
     grant: &Grant,
     issued: &mut Vec<Value>,
 ) -> Result<(), Failure> {
-    let issue = |node: &str, key_field: &str, key: Value| {
-        let mut body = grant.fields();
-        body.entry("certificate_validity_ms").or_insert(0.into());
-        body.extend([("node_id".to_owned(), node.into()), (key_field.to_owned(), key)]);
-        Call::new(Method::POST, &super::of_formation(org, app, &["certificates"])).body(body.into())
-    };
+    let issue = |body| context.client.send(requests::issue_certificate(org, app, &body));
     for node in nodes {
-        issued.push(session.client.call(issue(&node, "derive_key", true.into())).await?.body);
+        let body = CertificateBody { derive_key: true, ..grant.certificate(node) };
+        issued.push(issue(body).await?.into_json());
     }
     if connected {
-        let preview = affected_devices(org, app).query("mesh_access", "certified");
-        let uncertified = session.client.list(preview).await?;
-        for device in uncertified.iter().filter(|device| device["connected"] == true) {
-            let key = device["endpoint_id"].as_str().unwrap_or_default();
-            let node = device["node_id"]
-                .as_str()
-                .map_or_else(|| format!("device-{key:.12}"), str::to_owned);
-            issued.push(session.client.call(issue(&node, "public_key", key.into())).await?.body);
+        let query =
+            AffectedDevicesQuery { mesh_access: Some(Access::Certified), ..Default::default() };
+        let preview = requests::list_affected_devices(org, app).query(&query);
+        let uncertified = context.client.list(preview).await?.decode()?;
+        for device in uncertified.into_iter().filter(|device| device.connected) {
+            let key = device.endpoint_id;
+            let node = device.node_id.unwrap_or_else(|| format!("device-{key:.12}"));
+            let body = CertificateBody { public_key: Some(key), ..grant.certificate(node) };
+            issued.push(issue(body).await?.into_json());
         }
     }
     Ok(())

@@ -1,12 +1,18 @@
 //! `cluster`: manages the gateway's nodes.
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::{
+    AlarmView, ClusterView, JoinRequest, MembershipChangedView, NewMember, NodeView, Promotion,
+    Removal, RemovedView, RestoredView, Transfer,
+};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::fields::{columns, field};
 use super::output::{Column, Format};
-use super::{Call, Connection, Exit, Failure, Session, amount, output, recover, upgrade};
+use super::{Connection, Context, Exit, Failure, amount, output, recover, upgrade, vitals};
 
 /// Arguments of `cluster`.
 #[derive(Args, Debug)]
@@ -101,27 +107,45 @@ struct Expected {
     expect: Option<u64>,
 }
 
-const COLUMNS: &[Column] = &[
-    ("NODE", "/node_id"),
-    ("NAME", "/name"),
-    ("ADDRESS", "/address"),
-    ("PEER", "/peer_address"),
-    ("ROLE", "/role"),
-    ("VOTER", "/voter"),
-    ("LAG", "/lag"),
-    ("MATCHED", "/matched_index"),
-    ("CONTACT MS", "/last_contact_ms"),
-    ("REACHABLE", "/reachable"),
-    ("TERM", "/term"),
-    ("APPLIED", "/applied_index"),
-    ("BUILD", "/build_version"),
-    ("SUPPORTS", "/supports"),
-    ("STATE HASH", "/state_hash"),
-    ("ALARMS", "/alarm_codes"),
-    ("STOP", "/stop/verdict"),
-];
+const COLUMNS: &[Column] = columns! { NodeView:
+    ("NODE", node_id),
+    ("NAME", name),
+    ("ADDRESS", address),
+    ("PEER", peer_address),
+    ("ROLE", role),
+    ("VOTER", voter),
+    ("LAG", lag),
+    ("MATCHED", matched_index),
+    ("CONTACT MS", last_contact_ms),
+    ("REACHABLE", reachable),
+    ("TERM", term),
+    ("APPLIED", applied_index),
+    ("BUILD", build_version),
+    ("SUPPORTS", supports),
+    ("STATE HASH", state_hash),
+    ("ALARMS", alarms),
+    ("STOP", stop.verdict),
+};
 
-const CHANGED: &[Column] = &[("NODE", "/node_id"), ("MEMBERSHIP", "/membership")];
+const CHANGED: &[Column] = columns! { MembershipChangedView:
+    ("NODE", node_id),
+    ("MEMBERSHIP", membership),
+};
+
+const SUMMARY: &[Column] = columns! { ClusterView:
+    ("cluster", cluster_id),
+    ("leader", leader),
+    ("membership", membership),
+    ("joint", joint),
+    ("version", version),
+};
+
+const REMOVED: &[Column] = columns! { RemovedView:
+    ("REMOVED NODE", node_id),
+    ("NAME", name),
+    ("PEER", peer_address),
+    ("REMOVED AT", removed_at),
+};
 
 /// Runs the subcommand.
 ///
@@ -133,73 +157,60 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         // This is the only subcommand that doesn't contact a node.
         return recover::run(recover, connection.format());
     }
-    let session = connection.open(&Process)?;
-    let members = &["cluster", "members"];
-    let call = match verb {
+    let context = connection.connect(&Process)?;
+    let (request, expected) = match verb {
         Verb::Recover(_) => return Ok(()),
-        Verb::Status => return status(&session).await,
-        Verb::Vitals => return super::vitals::vitals(&session).await,
-        Verb::Backups { now } => return super::vitals::backups(&session, now).await,
+        Verb::Status => return status(&context).await,
+        Verb::Vitals => return vitals::vitals(&context).await,
+        Verb::Backups { now } => return vitals::backups(&context, now).await,
         Verb::Upgrade { without } => {
             let mut ids = Vec::new();
             for node in &without {
-                ids.push(node_id(&session, node).await?);
+                ids.push(node_id(&context, node).await?);
             }
-            return upgrade::upgrade(&session, &ids).await;
+            return upgrade::upgrade(&context, ids).await;
         }
-        Verb::Settings(changes) => return upgrade::settings(&session, changes).await,
-        Verb::Release => Call::new(Method::POST, &["cluster", "release"]),
-        Verb::Init => Call::new(Method::POST, &["cluster", "init"]),
+        Verb::Settings(changes) => return upgrade::settings(&context, changes).await,
+        Verb::Release => return context.execute(requests::release_cluster()).await,
+        Verb::Init => return context.execute(requests::init_cluster()).await,
         Verb::Join { addresses } => {
-            Call::new(Method::POST, &["cluster", "join"]).body(json!({ "addresses": addresses }))
+            return context.execute(requests::join_cluster(&JoinRequest { addresses })).await;
         }
-        Verb::Add { peer_address, learner_only, expected } => Call::new(Method::POST, members)
-            .body(json!({ "peer_address": peer_address, "learner_only": learner_only }))
-            .revision(expected.expect),
+        Verb::Add { peer_address, learner_only, expected } => {
+            (requests::add_member(&NewMember { peer_address, learner_only }), expected)
+        }
         Verb::Promote { node, replaces, expected } => {
-            let node = node_id(&session, &node).await?;
+            let node = node_id(&context, &node).await?;
             let replaces = match replaces {
-                Some(old) => Some(node_id(&session, &old).await?),
+                Some(old) => Some(node_id(&context, &old).await?),
                 None => None,
             };
-            Call::new(Method::POST, &["cluster", "members", &node, "promote"])
-                .body(json!({ "replaces": replaces }))
-                .revision(expected.expect)
+            (requests::promote_member(node, &Promotion { replaces }), expected)
         }
         Verb::Remove { node, force, reason, expected } => {
-            let node = node_id(&session, &node).await?;
-            Call::new(Method::DELETE, &["cluster", "members", &node])
-                .body(json!({ "force": force, "reason": reason }))
-                .revision(expected.expect)
+            let node = node_id(&context, &node).await?;
+            (requests::remove_member(node, &Removal { force, reason }), expected)
         }
         Verb::Transfer { to, expected } => {
             let to = match to {
-                Some(node) => Some(node_id(&session, &node).await?),
+                Some(node) => Some(node_id(&context, &node).await?),
                 None => None,
             };
-            Call::new(Method::POST, &["cluster", "transfer"])
-                .body(json!({ "to": to }))
-                .revision(expected.expect)
+            (requests::transfer_leadership(&Transfer { to }), expected)
         }
     };
-    let changed = session.client.call(call).await?.body;
-    if changed.is_null() {
-        return Ok(());
-    }
-    Ok(output::write(&session.record(CHANGED, &changed))?)
+    context.show(request.if_match(expected.expect), CHANGED).await
 }
 
 /// Resolves a node name or ID to the ID.
-async fn node_id(session: &Session, name: &str) -> Result<String, Failure> {
+async fn node_id(context: &Context, name: &str) -> Result<String, Failure> {
     if name.len() == 16 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(name.to_ascii_lowercase());
     }
-    let cluster = session.client.call(Call::get(&["cluster"])).await?.body;
-    let nodes = cluster.get("nodes").and_then(Value::as_array).cloned().unwrap_or_default();
-    let ids: Vec<String> = nodes
-        .iter()
-        .filter(|node| node.get("name").and_then(Value::as_str) == Some(name))
-        .filter_map(|node| node.get("node_id").and_then(Value::as_str).map(str::to_owned))
+    let cluster = context.client.send(requests::get_cluster()).await?.into_json();
+    let ids: Vec<String> = (field!(ClusterView: nodes).items(&cluster).iter())
+        .filter(|node| field!(NodeView: name).decode(node).as_deref() == Some(name))
+        .filter_map(|node| field!(NodeView: node_id).decode(node))
         .collect();
     match ids.as_slice() {
         [id] => Ok(id.clone()),
@@ -217,47 +228,47 @@ async fn node_id(session: &Session, name: &str) -> Result<String, Failure> {
     }
 }
 
-async fn status(session: &Session) -> Result<(), Failure> {
-    let cluster = session.client.call(Call::get(&["cluster"])).await?.body;
-    let text = match (session.format, cluster.get("nodes").and_then(Value::as_array)) {
-        (Format::Table, Some(nodes)) => {
-            let about: &[Column] = &[
-                ("cluster", "/cluster_id"),
-                ("leader", "/leader"),
-                ("membership", "/membership"),
-                ("joint", "/joint"),
-                ("version", "/version"),
-            ];
-            let mut text = session.record(about, &cluster);
-            text.push_str(&cluster.get("upgrade").map(upgrade::waits_for).unwrap_or_default());
-            text.push_str(&held(&cluster));
-            text.push('\n');
-            let rows: Vec<Value> = nodes.iter().map(with_alarm_codes).collect();
-            text.push_str(&session.rows(COLUMNS, &rows));
-            text.push_str(&alarms(nodes));
-            text.push_str(&problems(nodes));
-            text.push_str(&removed(session, &cluster));
-            text
-        }
-        _ => output::json(&cluster),
-    };
-    output::write(&text)?;
-    match cluster.get("leader") {
-        Some(Value::String(_)) => Ok(()),
-        _ => Err(Failure::new(Exit::Unavailable, "the cluster has no leader")),
+/// Prints the status. It is needed most during an upgrade, so it decodes single fields and not the whole response,
+/// which may be from a gateway of another version.
+async fn status(context: &Context) -> Result<(), Failure> {
+    let cluster = context.client.send(requests::get_cluster()).await?.into_json();
+    output::write(&match context.format {
+        Format::Table => render_status(&cluster),
+        Format::Json => output::json(&cluster),
+    })?;
+    match field!(ClusterView: leader).decode(&cluster).flatten() {
+        Some(_) => Ok(()),
+        None => Err(Failure::new(Exit::Unavailable, "the cluster has no leader")),
     }
 }
 
-/// Explains that a restored cluster is waiting to be released, and lists what to check first.
-fn held(cluster: &Value) -> String {
-    let restored = &cluster["restored"];
-    if restored["held"] != true {
-        return String::new();
+fn render_status(cluster: &Value) -> String {
+    let nodes = field!(ClusterView: nodes).items(cluster);
+    let mut text = output::record(Format::Table, SUMMARY, cluster);
+    text.extend(
+        field!(ClusterView: upgrade).decode(cluster).flatten().as_ref().map(upgrade::describe),
+    );
+    let restored = field!(ClusterView: restored).decode(cluster).flatten();
+    text.extend(restored.as_ref().filter(|restored| restored.held).map(describe_hold));
+    let rows: Vec<Value> = nodes.iter().map(with_alarm_codes).collect();
+    let removed = match field!(ClusterView: removed).items(cluster) {
+        [] => String::new(),
+        removed => output::rows(Format::Table, REMOVED, removed),
+    };
+    let sections =
+        [output::rows(Format::Table, COLUMNS, &rows), alarms(nodes), problems(nodes), removed];
+    for section in sections.iter().filter(|section| !section.is_empty()) {
+        text.push('\n');
+        text.push_str(section);
     }
-    let as_of = restored["as_of"].as_u64().map_or_else(|| "-".to_owned(), amount::format_timestamp);
-    let unknown = restored["unknown"].as_array().into_iter().flatten();
+    text
+}
+
+/// Explains that a restored cluster is waiting to be released, and lists what to check first.
+fn describe_hold(restored: &RestoredView) -> String {
+    let as_of = restored.as_of.map_or_else(|| "-".to_owned(), amount::format_timestamp);
     let lines: String =
-        unknown.map(|what| format!("  {}\n", output::full_cell(Some(what)))).collect();
+        restored.unknown.iter().map(|what| format!("  {}\n", with_marks(what))).collect();
     format!(
         "restored from a backup as of {as_of}: delivery and mesh observation are paused until `peat-gateway cluster \
          release`. The backup doesn't record:\n{lines}"
@@ -266,35 +277,22 @@ fn held(cluster: &Value) -> String {
 
 /// Returns the nodes' problems, one per line.
 fn problems(nodes: &[Value]) -> String {
-    let wrong = nodes.iter().filter(|node| node["problem"].is_string()).map(|node| {
-        let text = |field: &str| output::full_cell(node.get(field));
-        format!("node {}: {}\n", text("node_id"), text("problem"))
-    });
-    let lines: String = wrong.collect();
-    if lines.is_empty() { lines } else { format!("\n{lines}") }
+    let line = |node: &Value| {
+        let problem = field!(NodeView: problem).decode(node).flatten()?;
+        Some(format!("node {}: {}\n", field!(NodeView: node_id).text(node), with_marks(&problem)))
+    };
+    nodes.iter().filter_map(line).collect()
 }
 
-fn removed(session: &Session, cluster: &Value) -> String {
-    const REMOVED: &[Column] = &[
-        ("REMOVED NODE", "/node_id"),
-        ("NAME", "/name"),
-        ("PEER", "/peer_address"),
-        ("REMOVED AT", "/removed_at"),
-    ];
-    match cluster.get("removed").and_then(Value::as_array) {
-        Some(nodes) if !nodes.is_empty() => format!("\n{}", session.rows(REMOVED, nodes)),
-        _ => String::new(),
-    }
+fn alarms_of(node: &Value) -> Vec<AlarmView> {
+    field!(NodeView: alarms).decode(node).unwrap_or_default()
 }
 
-/// Returns the node with its alarm codes joined into one field, for the table.
+/// Returns the node with its alarms replaced by their codes, for the table.
 fn with_alarm_codes(node: &Value) -> Value {
+    let codes: Vec<String> = alarms_of(node).into_iter().map(|alarm| alarm.code).collect();
     let mut node = node.clone();
-    let alarms = node["alarms"].as_array();
-    let codes: Vec<&str> =
-        alarms.into_iter().flatten().filter_map(|alarm| alarm["code"].as_str()).collect();
-    node["alarm_codes"] =
-        Value::from(if codes.is_empty() { "-".to_owned() } else { codes.join(",") });
+    node[field!(NodeView: alarms).name()] = (!codes.is_empty()).then(|| codes.join(",")).into();
     node
 }
 
@@ -302,12 +300,35 @@ fn with_alarm_codes(node: &Value) -> Value {
 fn alarms(nodes: &[Value]) -> String {
     let mut lines = String::new();
     for node in nodes {
-        for alarm in node["alarms"].as_array().into_iter().flatten() {
-            let field = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-            let (name, code, detail) =
-                (field(&node["name"]), field(&alarm["code"]), field(&alarm["detail"]));
+        let name = field!(NodeView: name).decode(node).unwrap_or_default();
+        for AlarmView { code, detail } in alarms_of(node) {
             lines.push_str(&format!("{name}: {code}: {detail}\n"));
         }
     }
-    if lines.is_empty() { lines } else { format!("\n{lines}") }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn status_is_rendered_from_the_response_of_another_version() {
+        // The first release has neither `restored` nor `stop`, and a later one may add a role.
+        let text = render_status(&json!({
+            "leader": "01",
+            "upgrade": {"to": 4, "held_back_by": [], "automatic_in_ms": 1500},
+            "nodes": [{
+                "node_id": "01", "name": "a", "role": "witness", "problem": "slow",
+                "alarms": [{"code": "no_space", "detail": "the disk is full"}],
+            }],
+            "removed": [],
+        }));
+        assert!(text.contains("upgrade to version 4 finishes in 2 s"), "{text}");
+        let row = text.lines().find(|line| line.contains("witness")).unwrap();
+        assert!(row.ends_with("no_space  -"), "{text}");
+        assert!(text.ends_with("\n\na: no_space: the disk is full\n\nnode 01: slow\n"), "{text}");
+    }
 }

@@ -3,19 +3,22 @@
 use std::io::{self, IsTerminal as _};
 
 use clap::Args;
+use peat_gateway_api_types::AffectedDevice;
+use peat_gateway_client::Request;
 use serde_json::Value;
 
+use super::fields::{columns, items};
 use super::output::{self, Column, Format};
-use super::{Call, Exit, Failure, Session};
+use super::{Context, Exit, Failure, exit_of};
 
-const COLUMNS: &[Column] = &[
-    ("FORMATION", "/app_id"),
-    ("DEVICE", "/endpoint_id"),
-    ("NODE", "/node_id"),
-    ("ADDRESSES", "/addresses"),
-    ("CONNECTED", "/connected"),
-    ("LAST SEEN", "/last_seen"),
-];
+const COLUMNS: &[Column] = columns! { AffectedDevice:
+    ("FORMATION", app_id),
+    ("DEVICE", endpoint_id),
+    ("NODE", node_id),
+    ("ADDRESSES", addresses),
+    ("CONNECTED", connected),
+    ("LAST SEEN", last_seen),
+};
 
 /// The option of commands that can disconnect devices.
 #[derive(Args, Debug)]
@@ -25,18 +28,17 @@ pub(super) struct Confirm {
     yes: bool,
 }
 
-/// Returns the request for the devices that an action on a formation would disconnect.
-pub(super) fn affected_devices(org: &str, app: &str) -> Call {
-    Call::get(&super::of_formation(org, app, &["affected-devices"]))
-}
-
 impl Confirm {
     /// Fetches the devices with `preview`, and continues as [`Confirm::devices`].
-    pub(super) async fn preview(&self, session: &Session, preview: Call) -> Result<bool, Failure> {
-        match session.client.list(preview).await {
-            Ok(devices) => self.devices(&devices),
+    pub(super) async fn preview(
+        &self,
+        context: &Context,
+        preview: Request<Vec<AffectedDevice>>,
+    ) -> Result<bool, Failure> {
+        match context.client.list(preview).await {
+            Ok(devices) => self.devices(items(devices.json())),
             // The gateway may predate the preview, or the caller's role may allow only the action.
-            Err(error) if matches!(error.exit(), Exit::NotFound | Exit::Forbidden) => Ok(false),
+            Err(error) if matches!(exit_of(&error), Exit::NotFound | Exit::Forbidden) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }

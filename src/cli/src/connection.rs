@@ -4,16 +4,17 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use peat_gateway_client::{Builder, Client, Error, Request};
 use peat_gateway_cluster::pem;
 use peat_gateway_cluster::saved_text::{trim, unquoted};
 use peat_gateway_config::{Environment, Secret, path_argument, read_path};
 use peat_gateway_net::trust;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::CertificateDer;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use super::client::{CallError, Client};
+use super::Failure;
+use super::fields::items;
 use super::login::StoredSessions;
 use super::output::{self, Column, Format};
 
@@ -37,6 +38,9 @@ pub struct Connection {
     /// Reason for the change, recorded in its audit entry
     #[arg(long, global = true, value_name = "TEXT")]
     audit_reason: Option<String>,
+    /// Number of times to retry a request, with backoff, while the cluster is unreachable or unavailable
+    #[arg(long, global = true, value_name = "N", default_value_t = 0)]
+    retries: usize,
     /// Output format
     #[arg(short, long, global = true, value_enum, default_value_t)]
     output: Format,
@@ -46,7 +50,7 @@ pub struct Connection {
 const DEFAULT_BIND: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 
 /// A client and its output format.
-pub struct Session {
+pub struct Context {
     /// The API client.
     pub client: Client,
     /// The output format.
@@ -59,17 +63,17 @@ impl Connection {
         self.output
     }
 
-    /// Opens the session.
+    /// Builds the client. No node is contacted yet.
     ///
     /// # Errors
     /// A URL, the token file or the CA bundle is unusable.
-    pub fn open(self, environment: &dyn Environment) -> Result<Session, CallError> {
+    pub fn connect(self, environment: &dyn Environment) -> Result<Context, Error> {
         let variables = environment.variables();
         let variable =
             |name: &str| variables.get(name).map(|text| trim(text)).filter(|text| !text.is_empty());
         let named_file = |name: &str| {
             let file = variable(name).map(read_path).transpose();
-            file.map_err(|why| CallError::Usage(format!("the variable {name} is {why}")))
+            file.map_err(|why| Error::Usage(format!("the variable {name} is {why}")))
         };
         // Inside a node's container, the node's own variables specify how to reach it.
         let local_certificate = match self.url.is_empty() && variable("PEAT_URL").is_none() {
@@ -100,15 +104,23 @@ impl Connection {
             None => named_file("PEAT_CA")?,
         };
         let tls = match (ca, local_certificate) {
-            (None, Some(file)) => trust::pinned(authorities(&file)?),
-            (ca, _) => trust::settings(ca.map(|file| authorities(&file)).transpose()?),
+            (None, Some(file)) => trust::pinned(read_ca_bundle(&file)?),
+            (ca, _) => trust::settings(ca.map(|file| read_ca_bundle(&file)).transpose()?),
         };
-        let mut client = Client::with_tls(&urls, None, tls)?;
-        client.reason =
-            self.audit_reason.map(|text| utf8_percent_encode(&text, NON_ALPHANUMERIC).to_string());
+        let client = client_builder(&urls, tls)?
+            .audit_reason(self.audit_reason)
+            .retries(self.retries)
+            .build()?;
         let token = token.or_else(|| StoredSessions::read(environment).token(client.urls()));
-        Ok(Session { client: client.with_token(token), format: self.output })
+        let client = client.with_token(token.as_ref().map(Secret::expose));
+        Ok(Context { client, format: self.output })
     }
+}
+
+/// Returns a builder with these TLS settings and the process's proxy settings.
+pub(crate) fn client_builder(urls: &[String], tls: rustls::ClientConfig) -> Result<Builder, Error> {
+    let http = peat_gateway_net::builder(None).map_err(|error| Error::Usage(error.to_string()))?;
+    Ok(Client::builder(urls).http(http.tls_backend_preconfigured(tls)))
 }
 
 /// Returns the URL of the node on this machine that listens on `bind`.
@@ -124,36 +136,70 @@ fn local_url(bind: Option<&str>, uses_tls: bool) -> String {
 }
 
 /// Reads a CA bundle.
-pub fn authorities(file: &Path) -> Result<Vec<CertificateDer<'static>>, CallError> {
+pub fn read_ca_bundle(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     let found = pem::read(file).and_then(|pem| {
         pem::certificates(&pem).map_err(|why| format!("{}: {why}", file.display()))
     });
-    found.map_err(|why| CallError::Usage(format!("could not use the CA bundle {why}")))
+    found.map_err(|why| Error::Usage(format!("could not use the CA bundle {why}")))
 }
 
-fn read_token(environment: &dyn Environment, file: &Path) -> Result<Secret, CallError> {
+fn read_token(environment: &dyn Environment, file: &Path) -> Result<Secret, Error> {
     let text = environment
         .read_file(file)
         .map(Zeroizing::new)
-        .map_err(|error| CallError::Usage(format!("could not read {}: {error}", file.display())))?;
+        .map_err(|error| Error::Usage(format!("could not read {}: {error}", file.display())))?;
     parse_token(&text)
 }
 
 /// Returns the first token. The gateway's token file may list several, one per line, and all are valid.
-fn parse_token(text: &str) -> Result<Secret, CallError> {
+fn parse_token(text: &str) -> Result<Secret, Error> {
     let tokens = Secret::saved(text);
-    let tokens = tokens.map_err(|why| CallError::Usage(format!("the token is {why}")))?;
+    let tokens = tokens.map_err(|why| Error::Usage(format!("the token is {why}")))?;
     Ok(Secret::new(tokens.first()))
 }
 
-impl Session {
+impl Context {
+    /// Sends a request, and prints the response as one record.
+    pub(crate) async fn show<T>(
+        &self,
+        request: Request<T>,
+        columns: &[Column],
+    ) -> Result<(), Failure> {
+        self.print_record(columns, self.client.send(request).await?.json())
+    }
+
+    /// Fetches every page of a list, and prints the items as rows.
+    pub(crate) async fn list<T>(
+        &self,
+        request: Request<Vec<T>>,
+        columns: &[Column],
+    ) -> Result<(), Failure> {
+        self.print_rows(columns, items(self.client.list(request).await?.json()))
+    }
+
+    /// Sends a request that has no response to print.
+    pub(crate) async fn execute(&self, request: Request<()>) -> Result<(), Failure> {
+        self.client.send(request).await?;
+        Ok(())
+    }
+
+    /// Prints rows in the selected format.
+    pub(crate) fn print_rows(&self, columns: &[Column], rows: &[Value]) -> Result<(), Failure> {
+        Ok(output::write(&self.rows(columns, rows))?)
+    }
+
+    /// Prints one record in the selected format.
+    pub(crate) fn print_record(&self, columns: &[Column], record: &Value) -> Result<(), Failure> {
+        Ok(output::write(&self.record(columns, record))?)
+    }
+
     /// Renders rows in the selected format.
-    pub fn rows(&self, columns: &[Column], rows: &[Value]) -> String {
+    pub(crate) fn rows(&self, columns: &[Column], rows: &[Value]) -> String {
         output::rows(self.format, columns, rows)
     }
 
     /// Renders one record in the selected format.
-    pub fn record(&self, columns: &[Column], record: &Value) -> String {
+    pub(crate) fn record(&self, columns: &[Column], record: &Value) -> String {
         output::record(self.format, columns, record)
     }
 }

@@ -1,12 +1,20 @@
 //! `document`: the documents in a formation's mesh.
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::query::{
+    DocumentChangesQuery, DocumentFilterQuery, DocumentForm, DocumentOrder, DocumentOrderQuery,
+    DocumentQuery, PageQuery,
+};
+use peat_gateway_api_types::{
+    CollectionCount, DocumentChange, DocumentCounts, DocumentField, DocumentView, SummaryView,
+};
+use peat_gateway_client::{Request, requests};
 use peat_gateway_config::Process;
-use serde_json::Value;
 
-use super::newest::{newest, newest_exact};
+use super::fields::{columns, field};
+use super::newest::Pages;
 use super::output::{Column, Format};
-use super::{Call, Connection, Failure, of_formation, output};
+use super::{Connection, Failure, output};
 
 /// Arguments of `document`.
 #[derive(Args, Debug)]
@@ -80,84 +88,86 @@ struct Version {
     heads: Option<String>,
 }
 
-const COLUMNS: &[Column] = &[
-    ("DOCUMENT", "/doc_id"),
-    ("CHANGED", "/last_modified"),
-    ("DELETED", "/deleted"),
-    ("BYTES", "/bytes"),
-    ("DIVERGED", "/diverged"),
-];
-const COUNT_COLUMNS: &[Column] = &[
-    ("COLLECTION", "/collection"),
-    ("DOCUMENTS", "/documents"),
-    ("DELETED", "/deleted"),
-    ("BYTES", "/bytes"),
-    ("DIVERGED", "/diverged"),
-];
-const FIELD_COLUMNS: &[Column] = &[
-    ("FIELD", "/path"),
-    ("TYPE", "/type"),
-    ("VALUE", "/value"),
-    ("PREVIOUS", "/before"),
-    ("CONCURRENT", "/concurrent/0/value"),
-    ("CHANGED", "/change/observed_at"),
-    ("FROM", "/change/received_from"),
-];
-const CHANGE_COLUMNS: &[Column] = &[
-    ("NUMBER", "/number"),
-    ("TIME", "/observed_at"),
-    ("FROM", "/received_from"),
-    ("HASH", "/hash"),
-    ("PATCHES", "/patches"),
-];
+const COLUMNS: &[Column] = columns! { SummaryView:
+    ("DOCUMENT", doc_id),
+    ("CHANGED", last_modified),
+    ("DELETED", deleted),
+    ("BYTES", bytes),
+    ("DIVERGED", diverged),
+};
+const COUNT_COLUMNS: &[Column] = columns! { CollectionCount:
+    ("COLLECTION", collection),
+    ("DOCUMENTS", (count).documents),
+    ("DELETED", (count).deleted),
+    ("BYTES", (count).bytes),
+    ("DIVERGED", (count).diverged),
+};
+const FIELD_COLUMNS: &[Column] = columns! { DocumentField:
+    ("FIELD", path),
+    ("TYPE", (current).kind as "type"),
+    ("VALUE", (current).value),
+    ("PREVIOUS", before),
+    ("CONCURRENT", concurrent[0].value),
+    ("CHANGED", (current).change?.observed_at),
+    ("FROM", (current).change?.received_from),
+};
+const CHANGE_COLUMNS: &[Column] = columns! { DocumentChange:
+    ("NUMBER", number),
+    ("TIME", (origin).observed_at),
+    ("FROM", (origin).received_from),
+    ("HASH", (origin).hash),
+    ("PATCHES", patches),
+};
 
 /// Runs the subcommand. `get` prints JSON regardless of the output format.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    let (client, org) = (&session.client, super::required_org(arguments.org.as_deref())?);
-    let list_in = |answer: Value, list: &str, columns: &[Column]| match (
-        session.format,
-        answer[list].as_array(),
-    ) {
-        (Format::Table, Some(rows)) => session.rows(columns, rows),
-        _ => output::json(&answer),
-    };
+    let context = arguments.connection.connect(&Process)?;
+    let (client, org) = (&context.client, super::required_org(arguments.org.as_deref())?);
     let text = match arguments.verb {
         Verb::List { selection, newest_first, lines } => {
-            let call = selection
-                .call(org, "documents")
-                .query_if("order", newest_first.then_some("newest"));
-            session
-                .rows(COLUMNS, &newest(client, call, "cursor", lines.unwrap_or(usize::MAX)).await?)
+            let list =
+                requests::list_documents(org, &selection.app).query(&selection.query()).query(
+                    &DocumentOrderQuery { order: newest_first.then_some(DocumentOrder::Newest) },
+                );
+            let page = |limit, cursor| list.clone().query(&PageQuery { limit, cursor });
+            let lines = lines.unwrap_or(usize::MAX);
+            let pages = Pages::fetch(client, lines, field!(PageQuery: cursor), page).await?;
+            context.rows(COLUMNS, &pages.into_rows())
         }
-        Verb::Count(selection) => list_in(
-            client.call(selection.call(org, "collections")).await?.body,
-            "collections",
-            COUNT_COLUMNS,
-        ),
-        Verb::Get(version) => format!("{:#}\n", client.call(version.call(org)).await?.exact()),
+        Verb::Count(selection) => {
+            let request = requests::count_documents(org, &selection.app).query(&selection.query());
+            let counts = client.send(request).await?.into_json();
+            match (context.format, field!(DocumentCounts: collections).json(&counts).as_array()) {
+                (Format::Table, Some(rows)) => context.rows(COUNT_COLUMNS, rows),
+                _ => output::json(&counts),
+            }
+        }
+        Verb::Get(version) => {
+            format!("{:#}\n", client.send(version.request(org, false)).await?.exact())
+        }
         Verb::Fields(version) => {
-            let answer = client.call(version.call(org).query("fields", true)).await?;
-            if answer.body["fields_cut"] == true {
+            let response = client.send(version.request(org, true)).await?;
+            let document = response.json();
+            if field!(DocumentView: fields_cut).decode(document).flatten() == Some(true) {
                 eprintln!("the field list is truncated; `document get` shows the full content");
             }
-            match session.format {
-                Format::Table => list_in(answer.body, "fields", FIELD_COLUMNS),
-                Format::Json => format!("{:#}\n", answer.exact()),
+            match (context.format, field!(DocumentView: fields).json(document).as_array()) {
+                (Format::Table, Some(rows)) => context.rows(FIELD_COLUMNS, rows),
+                (Format::Table, None) => output::json(document),
+                (Format::Json, _) => format!("{:#}\n", response.exact()),
             }
         }
         Verb::Changes { app, document, lines } => {
-            let call = Call::get(&of_formation(org, &app, &["documents", &document, "changes"]));
-            match session.format {
-                Format::Table => {
-                    session.rows(CHANGE_COLUMNS, &newest(client, call, "before", lines).await?)
-                }
-                Format::Json => {
-                    format!("{:#}\n", newest_exact(client, call, "before", lines).await?)
-                }
+            let list = requests::list_document_changes(org, app, document);
+            let page = |limit, before| list.clone().query(&DocumentChangesQuery { before, limit });
+            let pages =
+                Pages::fetch(client, lines, field!(DocumentChangesQuery: before), page).await?;
+            match context.format {
+                Format::Table => context.rows(CHANGE_COLUMNS, &pages.into_rows()),
+                Format::Json => format!("{:#}\n", pages.exact()),
             }
         }
     };
@@ -165,18 +175,18 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 impl Selection {
-    fn call(self, org: &str, list: &str) -> Call {
-        Call::get(&of_formation(org, &self.app, &[list]))
-            .query_if("collection", self.collection)
-            .query_if("prefix", self.prefix)
-            .query_if("diverged", self.diverged.then_some("true"))
+    fn query(self) -> DocumentFilterQuery {
+        let Self { collection, prefix, diverged, .. } = self;
+        DocumentFilterQuery { collection, prefix, diverged: diverged.then_some(true) }
     }
 }
 
 impl Version {
-    fn call(self, org: &str) -> Call {
-        Call::get(&of_formation(org, &self.app, &["documents", &self.document]))
-            .query_if("form", self.stored.then_some("stored"))
-            .query_if("heads", self.heads)
+    fn request(self, org: &str, with_fields: bool) -> Request<DocumentView> {
+        requests::get_document(org, self.app, self.document).query(&DocumentQuery {
+            form: self.stored.then_some(DocumentForm::Stored),
+            heads: self.heads,
+            fields: with_fields.then_some(true),
+        })
     }
 }

@@ -7,19 +7,25 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, Args, Subcommand};
 use ed25519_dalek::{SECRET_KEY_LENGTH, Signer, SigningKey};
+use peat_gateway_api_types::query::ScopeQuery;
 use peat_gateway_api_types::statements::{Purpose, statement};
+use peat_gateway_api_types::{
+    ApprovalBody, CertificateView, DenialBody, EnrollBody, EnrolledView, EnrollmentRequestView,
+    InboxEntry, RenewBody, TierName,
+};
+use peat_gateway_client::requests;
 use peat_gateway_config::{Environment, Process, Secret, path_argument};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::private_file;
 use peat_gateway_mesh::certificate::MeshCertificate;
-use reqwest::Method;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
 use super::certificate::hexadecimal;
-use super::grant::{Grant, Tier};
+use super::fields::{columns, field};
+use super::grant::{self, Grant};
 use super::output::Column;
-use super::{Call, Connection, Exit, Failure, output};
+use super::{Connection, Exit, Failure, output};
 
 /// Arguments of `enrollment`.
 #[derive(Args, Debug)]
@@ -77,8 +83,8 @@ enum Verb {
         #[arg(long = "token-file", value_name = "FILE", value_parser = path_argument())]
         enrollment_token_file: Option<PathBuf>,
         /// Requested tier, which is shown to the operator
-        #[arg(long, value_enum)]
-        tier: Option<Tier>,
+        #[arg(long, value_parser = grant::tier())]
+        tier: Option<TierName>,
     },
     /// Renew a device's certificate and update its certificate file
     Renew {
@@ -97,87 +103,84 @@ fn bearer_token_file() -> Arg {
     Arg::new("token_file").long("bearer-token-file").value_parser(path_argument()).hide(true)
 }
 
-const COLUMNS: &[Column] = &[
-    ("KEY", "/public_key"),
-    ("DEVICE", "/node_id"),
-    ("REQUESTED TIER", "/tier"),
-    ("SOURCE", "/source"),
-    ("REQUESTED", "/requested_at"),
-    ("DENIED", "/denied"),
-];
+const COLUMNS: &[Column] = columns! { EnrollmentRequestView:
+    ("KEY", public_key),
+    ("DEVICE", node_id),
+    ("REQUESTED TIER", tier),
+    ("SOURCE", source),
+    ("REQUESTED", requested_at),
+    ("DENIED", denied),
+};
+
+/// The leading columns of a list that spans formations.
+const SCOPE_COLUMNS: &[Column] = columns! { InboxEntry: ("ORG", org_id), ("FORMATION", app_id) };
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable, or a key or token file is unusable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
+    let context = arguments.connection.connect(&Process)?;
     if matches!(arguments.verb, Verb::List) && arguments.formation.is_none() {
-        return super::overview::list(
-            &session,
-            Call::get(&["enrollments"]),
-            arguments.org,
-            COLUMNS,
-        )
-        .await;
+        let scope = ScopeQuery { org_id: arguments.org, app_id: None };
+        let request = requests::list_all_enrollments().query(&scope);
+        return context.list(request, &[SCOPE_COLUMNS, COLUMNS].concat()).await;
     }
+    let client = &context.client;
     let org = super::required_org(arguments.org.as_deref())?;
     let app = super::required_formation(arguments.formation.as_deref())?;
-    let call = match arguments.verb {
+    let response = match arguments.verb {
         Verb::List => {
-            let found = session
-                .client
-                .list(Call::get(&super::of_formation(org, app, &["enrollments"])))
-                .await?;
-            return Ok(output::write(&session.rows(COLUMNS, &found))?);
+            return context.list(requests::list_enrollment_requests(org, app), COLUMNS).await;
         }
         Verb::Approve { public_key, node, grant } => {
-            let mut body = grant.fields();
-            body.insert("node_id".into(), node.into());
-            let path = super::of_formation(org, app, &["enrollments", &public_key, "approve"]);
-            Call::new(Method::POST, &path).body(Value::Object(body))
+            let body = ApprovalBody {
+                node_id: node,
+                tier: Some(grant.tier),
+                permissions: grant.permission_bits(),
+                certificate_validity_ms: grant.valid_for,
+            };
+            client
+                .send(requests::approve_enrollment(org, app, public_key, &body))
+                .await?
+                .into_json()
         }
-        Verb::Reopen { public_key } => Call::new(
-            Method::POST,
-            &super::of_formation(org, app, &["enrollments", &public_key, "reopen"]),
-        ),
+        Verb::Reopen { public_key } => {
+            client.send(requests::reopen_enrollment(org, app, public_key)).await?.into_json()
+        }
         Verb::Deny { public_key, reason } => {
-            let path = super::of_formation(org, app, &["enrollments", &public_key, "deny"]);
-            Call::new(Method::POST, &path).body(json!({"reason": reason}))
+            let request = requests::deny_enrollment(org, app, public_key, &DenialBody { reason });
+            client.send(request).await?.into_json()
         }
         Verb::Request { node, key_file, enrollment_token_file, tier } => {
             let key = device_key(&key_file)?;
+            let token = enrollment_token_file.as_deref().map(enrollment_token).transpose()?;
             let now = unix_ms();
             let signed = key.sign(statement(Purpose::Enroll, org, app, now, &node).as_bytes());
-            let mut body = json!({
-                "public_key": hex::encode(key.verifying_key().to_bytes()),
-                "node_id": node,
-                "timestamp_ms": now,
-                "signature": hex::encode(signed.to_bytes()),
-            });
-            if let Some(tier) = tier {
-                body["tier"] = tier.wire().into();
-            }
-            if let Some(file) = enrollment_token_file {
-                body["token"] = enrollment_token(&file)?.first().into();
-            }
-            Call::new(Method::POST, &super::of_formation(org, app, &["enroll"])).body(body)
+            let body = EnrollBody {
+                token: token.map(|token| token.first().to_owned()),
+                public_key: hex::encode(key.verifying_key().to_bytes()),
+                node_id: node,
+                tier,
+                timestamp_ms: now,
+                signature: hex::encode(signed.to_bytes()),
+                ..Default::default()
+            };
+            client.send(requests::enroll(org, app, &body)).await?.into_json()
         }
         Verb::Renew { key_file, certificate_file } => {
             let key = existing_key(&key_file)?.ok_or_else(|| {
                 let why = format!("the device key {} doesn't exist", key_file.display());
                 Failure::new(Exit::Usage, why)
             })?;
-            let kept = SavedEnrollment::read(&certificate_file)?;
-            let path = super::of_formation(org, app, &["renew"]);
-            let call = Call::new(Method::POST, &path).body(kept.renewal(&key, org, app)?);
-            let renewed = session.client.call(call).await?.body;
-            kept.take(&renewed)?;
-            return Ok(output::write(&output::json(&renewed))?);
+            let saved = SavedEnrollment::read(&certificate_file)?;
+            let request = requests::renew_certificate(org, app, &saved.renewal(&key, org, app)?);
+            let renewed = client.send(request).await?.into_json();
+            saved.update(&renewed)?;
+            renewed
         }
     };
-    let answer = session.client.call(call).await?.body;
-    Ok(output::write(&output::json(&answer))?)
+    Ok(output::write(&output::json(&response))?)
 }
 
 /// Reads an enrollment token.
@@ -193,7 +196,7 @@ fn enrollment_token(file: &Path) -> Result<Secret, Failure> {
 /// The gateway's enrollment response, as saved by a device.
 struct SavedEnrollment {
     file: PathBuf,
-    answer: Map<String, Value>,
+    response: Map<String, Value>,
 }
 
 impl SavedEnrollment {
@@ -204,14 +207,16 @@ impl SavedEnrollment {
         };
         let text = Process.read_file(file).map(Zeroizing::new);
         let text = text.map_err(|error| failed(error.to_string()))?;
-        let answer = serde_json::from_str(&text);
-        let answer = answer.map_err(|_| failed("it isn't the output of `request`".to_owned()))?;
-        Ok(Self { file: file.to_owned(), answer })
+        let response = serde_json::from_str(&text);
+        let response =
+            response.map_err(|_| failed("it isn't the output of `request`".to_owned()))?;
+        Ok(Self { file: file.to_owned(), response })
     }
 
     /// Returns the body of a renewal request, signed with the device's key.
-    fn renewal(&self, key: &SigningKey, org: &str, app: &str) -> Result<Value, Failure> {
-        let encoded = self.answer.get("certificate").and_then(Value::as_str).unwrap_or_default();
+    fn renewal(&self, key: &SigningKey, org: &str, app: &str) -> Result<RenewBody, Failure> {
+        let encoded = self.response.get(field!(EnrolledView: certificate).name());
+        let encoded = encoded.and_then(Value::as_str).unwrap_or_default();
         let certificate = hex::decode(encoded).ok().and_then(|b| MeshCertificate::decode(&b).ok());
         let certificate = certificate.ok_or_else(|| {
             let why = format!("there is no certificate in {}", self.file.display());
@@ -219,20 +224,32 @@ impl SavedEnrollment {
         })?;
         let now = unix_ms();
         let text = statement(Purpose::Renew, org, app, now, &certificate.claims().node_id);
-        Ok(json!({
-            "certificate": encoded,
-            "timestamp_ms": now,
-            "signature": hex::encode(key.sign(text.as_bytes()).to_bytes()),
-        }))
+        Ok(RenewBody {
+            certificate: encoded.to_owned(),
+            timestamp_ms: now,
+            signature: hex::encode(key.sign(text.as_bytes()).to_bytes()),
+        })
     }
 
     /// Updates the certificate fields in the file and preserves the others.
-    fn take(mut self, renewed: &Value) -> Result<(), Failure> {
-        for name in ["certificate", "expires_at", "renew_after"] {
-            let new = renewed.get(name).cloned().unwrap_or_default();
-            self.answer.insert(name.to_owned(), new);
+    fn update(mut self, renewed: &Value) -> Result<(), Failure> {
+        for (name, value) in [
+            (
+                field!(EnrolledView: certificate).name(),
+                field!(CertificateView: certificate).json(renewed),
+            ),
+            (
+                field!(EnrolledView: expires_at).name(),
+                field!(CertificateView: expires_at).json(renewed),
+            ),
+            (
+                field!(EnrolledView: renew_after).name(),
+                field!(CertificateView: renew_after).json(renewed),
+            ),
+        ] {
+            self.response.insert(name.to_owned(), value.clone());
         }
-        let text = Zeroizing::new(output::json(&Value::Object(self.answer)));
+        let text = Zeroizing::new(output::json(&Value::Object(self.response)));
         private_file::replace(&self.file, text.as_bytes()).map_err(|error| {
             let why = format!("could not write {}: {error}", self.file.display());
             Failure::new(Exit::Failed, why)

@@ -4,17 +4,25 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::{Args, Subcommand, ValueEnum};
+use clap::builder::TypedValueParser;
+use clap::{Args, Subcommand};
+use peat_gateway_api_types::query::{AffectedDevicesQuery, ScopeQuery};
+use peat_gateway_api_types::{
+    Access, CredentialsView, EnrollmentBody, FormationBody, FormationPatch, FormationView,
+    PeerView, Policy, SecretText,
+};
+use peat_gateway_client::requests;
 use peat_gateway_cluster::saved_text::decode;
 use peat_gateway_config::{Process, path_argument};
-use reqwest::Method;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::confirm::{Confirm, affected_devices};
-use super::output::Column;
+use super::confirm::Confirm;
+use super::fields::{columns, field};
+use super::input::one_of;
+use super::output::{Column, Format};
 use super::overview::DryRun;
-use super::{Call, Connection, Exit, Failure, amount, output, peat_node};
+use super::{Connection, Context, Exit, Failure, amount, completeness, output, peat_node};
 
 /// Arguments of `formation`.
 #[derive(Args, Debug)]
@@ -28,38 +36,16 @@ pub struct Arguments {
     verb: Verb,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum Policy {
-    Open,
-    Controlled,
-    Strict,
+fn policy() -> impl TypedValueParser<Value = Policy> {
+    one_of([("open", Policy::Open), ("controlled", Policy::Controlled), ("strict", Policy::Strict)])
 }
 
-impl Policy {
-    fn wire(self) -> &'static str {
-        match self {
-            Policy::Open => "Open",
-            Policy::Controlled => "Controlled",
-            Policy::Strict => "Strict",
-        }
-    }
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum Access {
-    Automatic,
-    Certified,
-    Secret,
-}
-
-impl Access {
-    fn wire(self) -> &'static str {
-        match self {
-            Access::Automatic => "automatic",
-            Access::Certified => "certified",
-            Access::Secret => "secret",
-        }
-    }
+fn access() -> impl TypedValueParser<Value = Access> {
+    one_of([
+        ("automatic", Access::Automatic),
+        ("certified", Access::Certified),
+        ("secret", Access::Secret),
+    ])
 }
 
 #[derive(Args, Debug)]
@@ -84,24 +70,20 @@ struct Enrollment {
     /// Which devices the gateway accepts changes from. By default, any device with the secret until the
     /// formation has certified a device; after that, new devices need a certificate. `certified`: all devices
     /// need one. `secret`: none do. Revoked devices are always rejected
-    #[arg(long, value_enum)]
+    #[arg(long, value_parser = access())]
     mesh_access: Option<Access>,
 }
 
 impl Enrollment {
-    fn is_given(&self) -> bool {
-        self.valid_for.is_some() || self.shares_secret.is_some() || self.mesh_access.is_some()
-    }
-
-    /// Returns the specified options as API fields. Omitted settings are left unchanged.
-    fn body(&self) -> Value {
-        let given = [
-            ("certificate_validity_ms", self.valid_for.map(Value::from)),
-            ("shares_secret", self.shares_secret.map(Value::from)),
-            ("mesh_access", self.mesh_access.map(|access| access.wire().into())),
-        ];
-        let given = given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-        Value::Object(given.collect())
+    /// Returns the specified settings, or `None` if there are none. Omitted settings are left unchanged.
+    fn body(&self) -> Option<EnrollmentBody> {
+        let Self { valid_for, shares_secret, mesh_access } = *self;
+        let is_specified = valid_for.is_some() || shares_secret.is_some() || mesh_access.is_some();
+        is_specified.then_some(EnrollmentBody {
+            certificate_validity_ms: valid_for,
+            shares_secret,
+            mesh_access,
+        })
     }
 }
 
@@ -112,7 +94,7 @@ enum Verb {
         /// Formation ID: 1-128 letters, digits, '_' and '-'; can't be changed later
         app: String,
         /// Enrollment policy, which determines what a device needs to enroll
-        #[arg(long, value_enum, default_value = "controlled")]
+        #[arg(long, value_parser = policy(), default_value = "controlled")]
         policy: Policy,
         /// Device to dial, as `host:port` or `name@host:port`; can be repeated
         #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]
@@ -143,7 +125,7 @@ enum Verb {
         #[command(flatten)]
         target: Target,
         /// Enrollment policy, which determines what a device needs to enroll
-        #[arg(long, value_enum)]
+        #[arg(long, value_parser = policy())]
         policy: Option<Policy>,
         /// Devices to dial; replaces the current list
         #[arg(long = "peer", value_name = "ADDRESS", value_delimiter = ',')]
@@ -195,94 +177,61 @@ enum Verb {
     },
 }
 
-const COLUMNS: &[Column] = &[
-    ("FORMATION", "/app_id"),
-    ("MESH", "/mesh_id"),
-    ("POLICY", "/enrollment_policy"),
-    ("STATUS", "/status"),
-    ("DOCUMENTS", "/documents"),
-    ("STATIC PEERS", "/static_peers"),
-    ("CREATED", "/created_at"),
-    ("REVISION", "/revision"),
-];
+const COLUMNS: &[Column] = columns! { FormationView:
+    ("FORMATION", app_id),
+    ("MESH", mesh_id),
+    ("POLICY", enrollment_policy),
+    ("STATUS", status),
+    ("DOCUMENTS", documents),
+    ("STATIC PEERS", static_peers),
+    ("CREATED", created_at),
+    ("REVISION", revision),
+};
 
 /// Additional fields shown for a single formation.
-const DETAIL_COLUMNS: &[Column] = &[
-    ("MESH PORT", "/mesh_port"),
-    ("MESH ADDRESSES", "/mesh_addresses"),
-    ("CERTIFICATE LIFETIME", "/enrollment/certificate_validity_ms"),
-    ("SHARES SECRET", "/enrollment/shares_secret"),
-    ("MESH ACCESS", "/enrollment/mesh_access"),
-];
+const DETAIL_COLUMNS: &[Column] = columns! { FormationView:
+    ("MESH PORT", mesh_port),
+    ("MESH ADDRESSES", mesh_addresses),
+    ("CERTIFICATE LIFETIME", enrollment.certificate_validity_ms),
+    ("SHARES SECRET", enrollment.shares_secret),
+    ("MESH ACCESS", enrollment.mesh_access),
+};
 
-const PEER_COLUMNS: &[Column] = &[
-    ("DEVICE", "/peer_id"),
-    ("ADDRESSES", "/addresses"),
-    ("LAST SEEN", "/last_seen"),
-    ("LAG (DOCUMENTS)", "/documents_behind"),
-    ("NODE", "/node_id"),
-    ("CONNECTED SINCE", "/connected_since"),
-];
+const PEER_COLUMNS: &[Column] = columns! { PeerView:
+    ("DEVICE", peer_id),
+    ("ADDRESSES", addresses),
+    ("LAST SEEN", last_seen),
+    ("LAG (DOCUMENTS)", documents_behind),
+    ("NODE", node_id),
+    ("CONNECTED SINCE", connected_since),
+};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    if let Verb::Completeness { app } = &arguments.verb {
-        return super::completeness::show(&session, arguments.org.as_deref(), app.as_deref()).await;
+    let context = arguments.connection.connect(&Process)?;
+    if let Verb::Completeness { app } = arguments.verb {
+        return completeness::show(&context, &ScopeQuery { org_id: arguments.org, app_id: app })
+            .await;
     }
     let org = super::required_org(arguments.org.as_deref())?;
-    let all = ["orgs", org, "formations"];
-    let patch = |target: &Target, body: Value| {
-        Call::new(Method::PATCH, &["orgs", org, "formations", &target.app])
-            .body(body)
-            .revision(target.if_match)
-    };
-    let order = |target: &Target, verb: &str| {
-        Call::new(Method::POST, &["orgs", org, "formations", &target.app, verb])
-            .revision(target.if_match)
-    };
-    let call = match arguments.verb {
-        Verb::List => {
-            let formations = session.client.list(Call::get(&all)).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &formations))?);
-        }
+    let request = match arguments.verb {
+        Verb::List => return context.list(requests::list_formations(org), COLUMNS).await,
         Verb::Completeness { .. } => {
             unreachable!("handled above, because it needs no organization")
         }
         Verb::Peers { app } => {
-            let call = Call::get(&["orgs", org, "formations", &app, "peers"]);
-            let peers = session.client.list(call).await?;
-            return Ok(output::write(&session.rows(PEER_COLUMNS, &peers))?);
+            return context.list(requests::list_peers(org, app), PEER_COLUMNS).await;
         }
-        Verb::Gateway { app } => {
-            let call = Call::get(&["orgs", org, "formations", &app, "credentials"]);
-            let body = session.client.call(call).await?.body;
-            let id = body.get("gateway_id").and_then(Value::as_str).unwrap_or_default();
-            let text = match session.format {
-                output::Format::Table => format!("{id}\n"),
-                output::Format::Json => output::json(&json!({"gateway_id": id})),
-            };
-            return Ok(output::write(&text)?);
-        }
+        Verb::Gateway { app } => return gateway_id(&context, org, &app).await,
         Verb::Credentials { app, settings } => {
-            let call = Call::get(&["orgs", org, "formations", &app, "credentials"]);
-            let body = session.client.call(call).await?.body;
-            if let Some(format) = settings.peat_node {
-                return Ok(output::write(&settings.render(format, &body)?)?);
-            }
-            let text = match (session.format, body.get("credentials").and_then(Value::as_str)) {
-                (output::Format::Table, Some(credentials)) => format!("{credentials}\n"),
-                _ => output::json(&body),
-            };
-            return Ok(output::write(&text)?);
+            return credentials(&context, org, &app, &settings).await;
         }
         Verb::Delete { target, dry_run, confirm } => {
-            let call = Call::new(Method::DELETE, &["orgs", org, "formations", &target.app])
-                .revision(target.if_match);
-            return dry_run.delete_confirmed(&session, call, &confirm).await;
+            let request = requests::delete_formation(org, target.app).if_match(target.if_match);
+            return dry_run.delete_confirmed(&context, request, &confirm).await;
         }
         Verb::Create {
             app,
@@ -293,52 +242,71 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             shared_key_file,
             device_app_id,
         } => {
-            let mut body = json!({"app_id": app, "enrollment_policy": policy.wire()});
-            if !peers.is_empty() {
-                body["static_peers"] = peers.into();
-            }
-            if enrollment.is_given() {
-                body["enrollment"] = enrollment.body();
-            }
-            if let Some(path) = genesis_file {
-                body["genesis"] = read_genesis(&path)?.into();
-            }
-            if let Some(path) = shared_key_file {
-                body["shared_key"] = peat_node::read_shared_key(&path)?.as_str().into();
-                body["device_app_id"] = device_app_id.into();
-            }
-            Call::new(Method::POST, &all).body(body)
+            let genesis = genesis_file.as_deref().map(read_genesis).transpose()?;
+            let shared_key =
+                shared_key_file.as_deref().map(peat_node::read_shared_key).transpose()?;
+            let body = FormationBody {
+                app_id: app,
+                enrollment_policy: policy,
+                static_peers: peers,
+                enrollment: enrollment.body(),
+                genesis: genesis.map(SecretText::new),
+                shared_key: shared_key.map(|key| SecretText::new(key.as_str())),
+                device_app_id,
+            };
+            requests::create_formation(org, &body)
         }
-        Verb::Get { app } => Call::get(&["orgs", org, "formations", &app]),
+        Verb::Get { app } => requests::get_formation(org, app),
         Verb::Update { target, policy, peers, enrollment, confirm } => {
-            let mut body = Map::new();
-            if let Some(policy) = policy {
-                body.insert("enrollment_policy".into(), policy.wire().into());
-            }
-            if let Some(peers) = peers {
-                body.insert("static_peers".into(), peers.into());
-            }
-            if enrollment.is_given() {
-                body.insert("enrollment".into(), enrollment.body());
-            }
-            if let Some(access) = enrollment.mesh_access {
-                let preview =
-                    affected_devices(org, &target.app).query("mesh_access", access.wire());
-                if confirm.preview(&session, preview).await? {
-                    body.insert("disconnect_devices".into(), true.into());
-                }
-            }
-            patch(&target, body.into())
+            let mesh_access = enrollment.mesh_access;
+            let preview = requests::list_affected_devices(org, &target.app)
+                .query(&AffectedDevicesQuery { mesh_access, ..Default::default() });
+            let patch = FormationPatch {
+                enrollment_policy: policy,
+                static_peers: peers,
+                enrollment: enrollment.body(),
+                disconnect_devices: mesh_access.is_some()
+                    && confirm.preview(&context, preview).await?,
+            };
+            requests::update_formation(org, target.app, &patch).if_match(target.if_match)
         }
         Verb::Suspend { target, confirm } => {
-            confirm.preview(&session, affected_devices(org, &target.app)).await?;
-            order(&target, "suspend")
+            confirm.preview(&context, requests::list_affected_devices(org, &target.app)).await?;
+            requests::suspend_formation(org, target.app).if_match(target.if_match)
         }
-        Verb::Resume(target) => order(&target, "resume"),
+        Verb::Resume(target) => {
+            requests::resume_formation(org, target.app).if_match(target.if_match)
+        }
     };
-    let formation = session.client.call(call).await?.body;
-    let columns = [COLUMNS, DETAIL_COLUMNS].concat();
-    Ok(output::write(&session.record(&columns, &formation))?)
+    context.show(request, &[COLUMNS, DETAIL_COLUMNS].concat()).await
+}
+
+/// Prints the gateway's endpoint ID, without the secrets in the same response.
+async fn gateway_id(context: &Context, org: &str, app: &str) -> Result<(), Failure> {
+    let response = context.client.send(requests::get_mesh_credentials(org, app)).await?;
+    let id = field!(CredentialsView: gateway_id).decode(response.json()).unwrap_or_default();
+    let text = match context.format {
+        Format::Table => format!("{id}\n"),
+        Format::Json => output::json(&json!({"gateway_id": id})),
+    };
+    Ok(output::write(&text)?)
+}
+
+async fn credentials(
+    context: &Context,
+    org: &str,
+    app: &str,
+    settings: &peat_node::Settings,
+) -> Result<(), Failure> {
+    let body = context.client.send(requests::get_mesh_credentials(org, app)).await?.into_json();
+    if let Some(format) = settings.peat_node {
+        return Ok(output::write(&settings.render(format, &body)?)?);
+    }
+    let text = match (context.format, field!(CredentialsView: credentials).decode(&body)) {
+        (Format::Table, Some(credentials)) => format!("{credentials}\n"),
+        _ => output::json(&body),
+    };
+    Ok(output::write(&text)?)
 }
 
 /// Reads a genesis file and encodes it for the API.
@@ -383,6 +351,6 @@ mod tests {
             shares_secret: Some(false),
             mesh_access: Some(Access::Secret),
         };
-        assert_eq!(named.body(), json!({"shares_secret": false, "mesh_access": "secret"}));
+        assert_eq!(json!(named.body()), json!({"shares_secret": false, "mesh_access": "secret"}));
     }
 }

@@ -1,15 +1,17 @@
 //! The options that specify what a device's certificate grants, shared by all commands that result in one.
 
+use clap::builder::TypedValueParser;
 use clap::{Args, ValueEnum};
-use serde_json::{Map, Value};
+use peat_gateway_api_types::{CertificateBody, TierName};
 
 use super::amount;
+use super::input::one_of;
 
 #[derive(Args, Debug)]
 pub(super) struct Grant {
     /// Tier to certify, which is the device's level in the hierarchy
-    #[arg(long, value_enum, default_value = "endpoint")]
-    pub(super) tier: Tier,
+    #[arg(long, value_parser = tier(), default_value = "endpoint")]
+    pub(super) tier: TierName,
     /// Permission to grant the device; can be repeated
     #[arg(long = "permit", value_enum, value_name = "PERMISSION", value_delimiter = ',')]
     permissions: Vec<Permission>,
@@ -19,15 +21,16 @@ pub(super) struct Grant {
 }
 
 impl Grant {
-    /// Returns the grant as request body fields.
-    pub(super) fn fields(&self) -> Map<String, Value> {
-        let mut fields = Map::new();
-        fields.insert("tier".into(), self.tier.wire().into());
-        fields.insert("permissions".into(), self.permission_bits().into());
-        if let Some(valid_for) = self.valid_for {
-            fields.insert("certificate_validity_ms".into(), valid_for.into());
+    /// Returns the request for a certificate with this grant. The caller adds the key.
+    pub(super) fn certificate(&self, node_id: String) -> CertificateBody {
+        CertificateBody {
+            node_id,
+            public_key: None,
+            derive_key: false,
+            tier: self.tier,
+            permissions: self.permission_bits(),
+            certificate_validity_ms: self.valid_for,
         }
-        fields
     }
 
     /// Returns the permissions as the API's bit mask.
@@ -36,24 +39,14 @@ impl Grant {
     }
 }
 
-/// A device's level in the hierarchy.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(super) enum Tier {
-    Authority,
-    Infrastructure,
-    Endpoint,
-    Edge,
-}
-
-impl Tier {
-    pub(super) fn wire(self) -> &'static str {
-        match self {
-            Tier::Authority => "Authority",
-            Tier::Infrastructure => "Infrastructure",
-            Tier::Endpoint => "Endpoint",
-            Tier::Edge => "Edge",
-        }
-    }
+/// Parses a device's level in the hierarchy.
+pub(super) fn tier() -> impl TypedValueParser<Value = TierName> {
+    one_of([
+        ("authority", TierName::Authority),
+        ("infrastructure", TierName::Infrastructure),
+        ("endpoint", TierName::Endpoint),
+        ("edge", TierName::Edge),
+    ])
 }
 
 /// A device permission, with its bit in the API.

@@ -2,14 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
+use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::{
+    CertificateSettings, Finding, OidcSettings, ProviderBody, ProviderCheckView, ProviderKind,
+    ProviderView, SamlSettings, UsedFor,
+};
+use peat_gateway_client::{Response, requests};
 use peat_gateway_config::{Environment, Process, path_argument};
-use reqwest::Method;
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
+use super::fields::{columns, field};
+use super::input::{from_secret_json, one_of};
 use super::output::{self, Column, Format};
-use super::{Call, Connection, Exit, Failure};
+use super::{Connection, Exit, Failure};
 
 /// Arguments of `idp`.
 #[derive(Args, Debug)]
@@ -56,8 +63,8 @@ struct Fields {
     #[arg(long, value_name = "BOOL")]
     enabled: Option<bool>,
     /// What the provider authenticates; defaults to both
-    #[arg(long, value_delimiter = ',', value_parser = ["people", "devices"])]
-    used_for: Option<Vec<String>>,
+    #[arg(long, value_delimiter = ',', value_parser = used_for())]
+    used_for: Option<Vec<UsedFor>>,
     /// OpenID Connect: issuer URL
     #[arg(long, value_name = "URL", group = "kind")]
     issuer_url: Option<String>,
@@ -84,84 +91,109 @@ struct Fields {
     settings: Vec<(String, Value)>,
 }
 
-const COLUMNS: &[Column] = &[
-    ("PROVIDER", "/provider"),
-    ("KIND", "/kind"),
-    ("NAME", "/display_name"),
-    ("ENABLED", "/enabled"),
-    ("USED FOR", "/used_for"),
-    ("ISSUER", "/issuer_url"),
-];
-const URLS: &[Column] = &[
-    ("SIGN-IN", "/urls/login"),
-    ("CALLBACK", "/urls/callback"),
-    ("LOGOUT", "/urls/backchannel_logout"),
-    ("METADATA", "/urls/metadata"),
-];
+fn used_for() -> impl TypedValueParser<Value = UsedFor> {
+    one_of([("people", UsedFor::People), ("devices", UsedFor::Devices)])
+}
+
+const COLUMNS: &[Column] = columns! { ProviderView:
+    ("PROVIDER", provider),
+    ("KIND", kind),
+    ("NAME", display_name),
+    ("ENABLED", enabled),
+    ("USED FOR", used_for),
+};
+/// The settings of a provider's kind are flattened into its response.
+const SETTINGS: &[Column] = columns! { OidcSettings: ("ISSUER", issuer_url) };
+const URLS: &[Column] = columns! { ProviderView:
+    ("SIGN-IN", urls.login),
+    ("CALLBACK", urls.callback),
+    ("LOGOUT", urls.backchannel_logout),
+    ("METADATA", urls.metadata),
+};
 
 /// Runs the subcommand.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    let base = match &arguments.org {
-        Some(org) => vec!["orgs", org, "idps"],
-        None => vec!["access", "idps"],
-    };
-    let call = |method, rest: &[&str]| Call::new(method, &[base.as_slice(), rest].concat());
-    let call = match arguments.verb {
+    let context = arguments.connection.connect(&Process)?;
+    let org = arguments.org;
+    let request = match arguments.verb {
         Verb::Create(fields) => {
-            let mut body = fields.body()?;
-            body["kind"] = fields.kind().into();
-            body["idp_id"] = fields.id.into();
-            call(Method::POST, &[]).body(body)
+            let body = ProviderBody {
+                kind: Some(fields.kind()),
+                idp_id: Some(fields.id.clone()),
+                ..fields.body()?
+            };
+            match org {
+                Some(org) => requests::create_provider(org, &body),
+                None => requests::create_provider_of_platform(&body),
+            }
         }
-        Verb::Update(fields) => call(Method::PATCH, &[&fields.id]).body(fields.body()?),
-        Verb::Get(Named { id }) => call(Method::GET, &[&id]),
+        Verb::Update(fields) => match org {
+            Some(org) => requests::update_provider(org, &fields.id, &fields.body()?),
+            None => requests::update_provider_of_platform(&fields.id, &fields.body()?),
+        },
+        Verb::Get(Named { id }) => match org {
+            Some(org) => requests::get_provider(org, id),
+            None => requests::get_provider_of_platform(id),
+        },
         Verb::List => {
-            let providers = session.client.list(call(Method::GET, &[])).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &providers))?);
+            let request =
+                org.map_or_else(requests::list_providers_of_platform, requests::list_providers);
+            return context.list(request, &[COLUMNS, SETTINGS].concat()).await;
         }
         Verb::Check(Named { id }) => {
-            let checked = session.client.call(call(Method::POST, &[&id, "check"])).await?;
-            return report(session.format, &checked.body);
+            let request = match org {
+                Some(org) => requests::check_provider(org, id),
+                None => requests::check_provider_of_platform(id),
+            };
+            return report(context.format, &context.client.send(request).await?);
         }
         Verb::Delete(Named { id }) => {
-            session.client.call(call(Method::DELETE, &[&id])).await?;
-            return Ok(());
+            let request = match org {
+                Some(org) => requests::delete_provider(org, id),
+                None => requests::delete_provider_of_platform(id),
+            };
+            return context.execute(request).await;
         }
     };
-    let provider = session.client.call(call).await?.body;
-    let mut columns = [COLUMNS, URLS].concat();
+    let provider = context.client.send(request).await?.into_json();
+    let mut columns = [COLUMNS, SETTINGS, URLS].concat();
     columns.retain(|(_, pointer)| provider.pointer(pointer).is_some());
-    Ok(output::write(&session.record(&columns, &provider))?)
+    context.print_record(&columns, &provider)
 }
 
 impl Fields {
-    fn kind(&self) -> &'static str {
+    fn kind(&self) -> ProviderKind {
         match (&self.metadata_file, &self.authorities_file) {
-            (Some(_), _) => "saml",
-            (_, Some(_)) => "certificate",
-            _ => "oidc",
+            (Some(_), _) => ProviderKind::Saml,
+            (_, Some(_)) => ProviderKind::Certificate,
+            _ => ProviderKind::Oidc,
         }
     }
 
-    fn body(&self) -> Result<Value, Failure> {
-        let content =
-            |file: &Option<PathBuf>| file.as_deref().map(read).transpose().map(Value::from);
-        let flags = [
-            ("display_name", json!(self.display_name)),
-            ("enabled", json!(self.enabled)),
-            ("used_for", json!(self.used_for)),
-            ("issuer_url", json!(self.issuer_url)),
-            ("client_id", json!(self.client_id)),
-            ("groups_claim", json!(self.groups_claim)),
-            ("client_secret", content(&self.client_secret_file)?),
-            ("ca_pem", content(&self.issuer_ca_file)?),
-            ("metadata_xml", content(&self.metadata_file)?),
-            ("authorities_pem", content(&self.authorities_file)?),
-        ];
-        let given = flags.into_iter().filter(|(_, value)| !value.is_null());
-        let given = given.map(|(name, value)| (name.to_owned(), value));
-        Ok(given.chain(self.settings.iter().cloned()).collect::<Map<_, _>>().into())
+    /// Returns the specified settings. `--set` takes precedence over the other options.
+    fn body(&self) -> Result<ProviderBody, Failure> {
+        let content = |file: &Option<PathBuf>| file.as_deref().map(read).transpose();
+        let mut body: ProviderBody =
+            from_secret_json("--set", self.settings.iter().cloned().collect())?;
+        body.display_name = body.display_name.or_else(|| self.display_name.clone());
+        body.enabled = body.enabled.or(self.enabled);
+        body.used_for = body.used_for.or_else(|| self.used_for.clone());
+        let client_secret = content(&self.client_secret_file)?;
+        body.client_secret = body.client_secret.or(client_secret);
+        // An update sends any subset of a kind's settings, so the API has them in a map.
+        for (name, value) in [
+            (field!(OidcSettings: issuer_url).name(), self.issuer_url.clone()),
+            (field!(OidcSettings: client_id).name(), self.client_id.clone()),
+            (field!(OidcSettings: groups_claim).name(), self.groups_claim.clone()),
+            (field!(OidcSettings: ca_pem).name(), content(&self.issuer_ca_file)?),
+            (field!(SamlSettings: metadata_xml).name(), content(&self.metadata_file)?),
+            (field!(CertificateSettings: authorities_pem).name(), content(&self.authorities_file)?),
+        ] {
+            if let Some(value) = value {
+                body.settings.entry(name.to_owned()).or_insert_with(|| value.into());
+            }
+        }
+        Ok(body)
     }
 }
 
@@ -178,19 +210,37 @@ fn setting(text: &str) -> Result<(String, Value), &'static str> {
 }
 
 /// Prints each finding on its own line, because a table would truncate them.
-fn report(format: Format, checked: &Value) -> Result<(), Failure> {
-    let line = |finding: &Value| {
-        let verdict = if finding["ok"] == true { "ok   " } else { "ERROR" };
-        format!("{verdict}  {}\n", with_marks(finding["text"].as_str().unwrap_or_default()))
+fn report(format: Format, response: &Response<ProviderCheckView>) -> Result<(), Failure> {
+    let check = response.decode()?;
+    let line = |finding: &Finding| {
+        let verdict = if finding.ok { "ok   " } else { "ERROR" };
+        format!("{verdict}  {}\n", with_marks(&finding.text))
     };
     output::write(&match format {
-        Format::Json => output::json(checked),
-        Format::Table => {
-            checked["findings"].as_array().into_iter().flatten().map(line).collect::<String>()
-        }
+        Format::Json => output::json(response.json()),
+        Format::Table => check.findings.iter().map(line).collect::<String>(),
     })?;
-    match checked["ok"] == true {
+    match check.ok {
         true => Ok(()),
         false => Err(Failure::new(Exit::Failed, "the provider can't be used as configured")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::Command;
+    use crate::tests::parse;
+
+    #[test]
+    fn set_overrides_other_options_and_keeps_nulls() {
+        let line =
+            "idp update p --client-id a --enabled true --set enabled=false --set name_claim=null";
+        let Command::Idp(arguments) = parse(line) else { panic!("another command") };
+        let Verb::Update(fields) = arguments.verb else { panic!("another subcommand") };
+        let expected = json!({"client_id": "a", "enabled": false, "name_claim": null});
+        assert_eq!(json!(fields.body().unwrap()), expected);
     }
 }

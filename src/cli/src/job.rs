@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::query::JobsQuery;
+use peat_gateway_api_types::{JobBody, JobKind, JobState, JobView};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::json;
 
+use super::fields::{columns, field};
+use super::input::one_of;
 use super::output::Column;
-use super::{Call, Connection, Exit, Failure, output};
+use super::{Connection, Exit, Failure, exit_of};
 
 /// Polling interval while waiting for a job.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,8 +37,8 @@ enum Verb {
     /// Start an audit chain verification or a backup
     Start {
         /// Kind of job
-        #[arg(value_parser = ["verify", "backup"])]
-        kind: String,
+        #[arg(value_parser = one_of([("verify", JobKind::Verify), ("backup", JobKind::Backup)]))]
+        kind: JobKind,
         /// Wait for the job to finish, and fail unless it succeeds
         #[arg(long)]
         wait: bool,
@@ -55,54 +58,49 @@ enum Verb {
     },
 }
 
-const COLUMNS: &[Column] = &[
-    ("JOB", "/job_id"),
-    ("KIND", "/kind"),
-    ("STATE", "/state"),
-    ("DONE", "/done"),
-    ("FAILED", "/failed"),
-    ("TOTAL", "/total"),
-    ("STARTED", "/began_at"),
-    ("STARTED BY", "/began_by"),
-    ("MESSAGE", "/message"),
-];
+const COLUMNS: &[Column] = columns! { JobView:
+    ("JOB", job_id),
+    ("KIND", kind),
+    ("STATE", state),
+    ("DONE", done),
+    ("FAILED", failed),
+    ("TOTAL", total),
+    ("STARTED", began_at),
+    ("STARTED BY", began_by),
+    ("MESSAGE", message),
+};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable, or an awaited job doesn't succeed.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    let (call, wait) = match arguments.verb {
+    let context = arguments.connection.connect(&Process)?;
+    let org_id = arguments.org;
+    let (request, wait) = match arguments.verb {
         Verb::List => {
-            let jobs =
-                session.client.list(Call::get(&["jobs"]).query_if("org_id", arguments.org)).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &jobs))?);
+            return context.list(requests::list_jobs().query(&JobsQuery { org_id }), COLUMNS).await;
         }
-        Verb::Start { kind, wait } => (
-            Call::new(Method::POST, &["jobs"])
-                .body(json!({ "kind": kind, "org_id": arguments.org })),
-            wait,
-        ),
-        Verb::Show { job, wait } => (Call::get(&["jobs", &job]), wait),
-        Verb::Cancel { job } => (Call::new(Method::POST, &["jobs", &job, "cancel"]), false),
+        Verb::Start { kind, wait } => (requests::start_job(&JobBody { kind, org_id }), wait),
+        Verb::Show { job, wait } => (requests::get_job(job), wait),
+        Verb::Cancel { job } => (requests::cancel_job(job), false),
     };
-    let (mut job, mut unavailable) = (session.client.call(call).await?.body, 0);
-    let id = output::full_cell(job.get("job_id"));
-    while wait && job["state"] == "running" {
+    let (mut job, mut unavailable) = (context.client.send(request).await?.into_json(), 0);
+    let (id, state) = (field!(JobView: job_id).text(&job), field!(JobView: state));
+    while wait && state.decode(&job) == Some(JobState::Running) {
         tokio::time::sleep(POLL_INTERVAL).await;
-        match session.client.call(Call::get(&["jobs", &id])).await {
-            Err(error) if error.exit() == Exit::Unavailable && unavailable < UNAVAILABLE_MAX => {
+        match context.client.send(requests::get_job(&id)).await {
+            Err(error) if exit_of(&error) == Exit::Unavailable && unavailable < UNAVAILABLE_MAX => {
                 unavailable += 1
             }
-            answer => (job, unavailable) = (answer?.body, 0),
+            response => (job, unavailable) = (response?.into_json(), 0),
         }
     }
-    output::write(&session.record(COLUMNS, &job))?;
-    if wait && job["state"] != "done" {
+    context.print_record(COLUMNS, &job)?;
+    if wait && state.decode(&job) != Some(JobState::Done) {
         return Err(Failure::new(
             Exit::Failed,
-            format!("job {id} finished in state {}", job["state"]),
+            format!("job {id} finished in state {}", state.json(&job)),
         ));
     }
     Ok(())

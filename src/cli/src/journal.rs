@@ -3,17 +3,22 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::EventView;
 use peat_gateway_api_types::exact_json::ExactJson;
+use peat_gateway_api_types::query::JournalQuery;
+use peat_gateway_client::{Error, Response, requests};
 use peat_gateway_config::Process;
 use serde_json::Value;
 
+use super::fields::{columns, field, items};
+use super::newest::fetch_page;
 use super::output::{Column, Format};
-use super::{Call, CallError, Connection, Failure, Session, output};
+use super::{Connection, Context, Failure, output};
 
 /// Polling interval for `--follow`: short enough to feel live, but much longer than a request takes.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(300);
 /// Maximum number of events per request.
-const PAGE_EVENTS: u64 = 500;
+const PAGE_EVENTS: usize = 500;
 
 /// Arguments of `journal`.
 #[derive(Args, Debug)]
@@ -43,31 +48,32 @@ enum Verb {
     },
 }
 
-const COLUMNS: &[Column] = &[
-    ("SEQUENCE", "/sequence"),
-    ("FORMATION", "/app_id"),
-    ("DOCUMENT", "/document_id"),
-    ("KIND", "/kind"),
-    ("PATCHES", "/patches"),
-];
+const COLUMNS: &[Column] = columns! { EventView:
+    ("SEQUENCE", sequence),
+    ("FORMATION", app_id),
+    ("DOCUMENT", document_id),
+    ("KIND", kind),
+    ("PATCHES", patches),
+};
 
 /// Runs the subcommand. `-o json` prints one object per line (NDJSON), so it also works with `--follow`.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
+    let context = arguments.connection.connect(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
     let Verb::Tail { follow, after, lines } = arguments.verb;
     let mut after = match after {
         Some(after) => after,
-        None => newest(&session, org).await?.saturating_sub(lines),
+        None => newest(&context, org).await?.saturating_sub(lines),
     };
     while !output::is_closed() {
-        let events = page(&session, org, after, PAGE_EVENTS).await?;
-        for (event, exact) in &events {
-            after = event.get("sequence").and_then(Value::as_u64).unwrap_or(after);
-            output::write(&line(session.format, event, exact))?;
+        let response = page(&context, org, after, PAGE_EVENTS).await?;
+        let events = items(response.json());
+        for (event, exact) in events.iter().zip(response.exact().into_items()) {
+            after = sequence(event).unwrap_or(after);
+            output::write(&line(context.format, event, &exact))?;
         }
         if !events.is_empty() {
             continue;
@@ -81,33 +87,33 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn page(
-    session: &Session,
+    context: &Context,
     org: &str,
     after: u64,
-    limit: u64,
-) -> Result<Vec<(Value, ExactJson)>, CallError> {
-    let call = Call::get(&["orgs", org, "journal"]).query("after", after).query("limit", limit);
-    let (events, response) = session.client.page(call).await?;
-    Ok(events.into_iter().zip(response.exact().into_items()).collect())
+    limit: usize,
+) -> Result<Response<Vec<EventView>>, Error> {
+    let query = JournalQuery { after: Some(after), limit: Some(limit) };
+    fetch_page(&context.client, requests::get_journal(org).query(&query)).await
+}
+
+fn sequence(event: &Value) -> Option<u64> {
+    field!(EventView: sequence).decode(event)
 }
 
 /// Returns the latest event's sequence number, or 0 if there are no events.
 ///
 /// Sequence numbers have no gaps, so the end can be found by probing for an event after a given number. An
 /// exponential search followed by a binary search takes about 2·log₂ short reads.
-async fn newest(session: &Session, org: &str) -> Result<u64, CallError> {
+async fn newest(context: &Context, org: &str) -> Result<u64, Error> {
     let (mut below, mut above) = (0, 1);
-    while let Some((event, _)) = page(session, org, above, 1).await?.first() {
-        below = event.get("sequence").and_then(Value::as_u64).unwrap_or(above);
+    while let Some(event) = items(page(context, org, above, 1).await?.json()).first() {
+        below = sequence(event).unwrap_or(above);
         above = below.saturating_mul(2);
     }
     while below < above {
         let middle = below + (above - below) / 2;
-        match page(session, org, middle, 1).await?.first() {
-            Some((event, _)) => {
-                let sequence = event.get("sequence").and_then(Value::as_u64);
-                below = sequence.unwrap_or(middle + 1).max(middle + 1);
-            }
+        match items(page(context, org, middle, 1).await?.json()).first() {
+            Some(event) => below = sequence(event).unwrap_or(middle + 1).max(middle + 1),
             None => above = middle,
         }
     }

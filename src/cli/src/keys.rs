@@ -3,14 +3,17 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::{KeysView, NodeKeysView, RewrapOrder, RewrapView};
+use peat_gateway_client::{Request, requests};
 use peat_gateway_cluster::backup::Progress;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::fields::{columns, field};
 use super::output::{Column, Format};
 use super::progress::ProgressMeter;
-use super::{Call, Connection, Exit, Failure, Session, output};
+use super::{Connection, Context, Exit, Failure, exit_of, output};
 
 /// Polling interval for rewrap progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -59,31 +62,34 @@ pub struct MigrateArguments {
     options: RewrapOptions,
 }
 
-const ABOUT: &[Column] = &[("active", "/sealing"), ("configured", "/configured")];
-const NODES: &[Column] = &[("NODE", "/node_id"), ("NAME", "/name"), ("KEYS", "/keys")];
-const REWRAP: &[Column] = &[
-    ("key", "/key"),
-    ("state", "/state"),
-    ("total", "/total"),
-    ("scanned", "/looked_at"),
-    ("rewrapped", "/rewrapped"),
-    ("failed", "/failed"),
-    ("failure", "/failure"),
-    ("started", "/began_at"),
-    ("finished", "/finished_at"),
-];
-const PATH: [&str; 2] = ["cluster", "keys"];
+const ABOUT: &[Column] = columns! { KeysView: ("active", sealing), ("configured", configured) };
+const NODES: &[Column] = columns! { NodeKeysView:
+    ("NODE", node_id),
+    ("NAME", name),
+    ("KEYS", keys),
+};
+const REWRAP: &[Column] = columns! { RewrapView:
+    ("key", key),
+    ("state", state),
+    ("total", total),
+    ("scanned", looked_at),
+    ("rewrapped", rewrapped),
+    ("failed", failed),
+    ("failure", failure),
+    ("started", began_at),
+    ("finished", finished_at),
+};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
+    let context = arguments.connection.connect(&Process)?;
     match arguments.verb {
-        Verb::Status => status(&session).await,
-        Verb::Rotate(options) => begin(&session, "rotate", &options).await,
-        Verb::Rewrap(options) => begin(&session, "rewrap", &options).await,
+        Verb::Status => status(&context).await,
+        Verb::Rotate(options) => start(&context, requests::rotate_keys, &options).await,
+        Verb::Rewrap(options) => start(&context, requests::rewrap_keys, &options).await,
     }
 }
 
@@ -92,59 +98,62 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    let keys = session.client.call(Call::get(&PATH)).await?.body;
-    let configured = output::full_cell(keys.get("configured"));
+    let context = arguments.connection.connect(&Process)?;
+    let keys = context.client.call(requests::get_keys()).await?;
     if !arguments.dry_run {
         // If the configured key is already active, only rewrap: a migration shouldn't create a new key version.
-        let verb = if keys["sealing"] == keys["configured"] { "rewrap" } else { "rotate" };
-        return begin(&session, verb, &arguments.options).await;
+        let request = if keys.sealing == keys.configured {
+            requests::rewrap_keys
+        } else {
+            requests::rotate_keys
+        };
+        return start(&context, request, &arguments.options).await;
     }
-    let in_use = session.client.call(Call::get(&["cluster", "keys", "in-use"])).await?.body;
-    if let Format::Json = session.format {
-        return Ok(output::write(&output::json(&in_use))?);
+    let in_use = context.client.send(requests::get_keys_in_use()).await?;
+    if let Format::Json = context.format {
+        return Ok(output::write(&output::json(in_use.json()))?);
     }
-    let counts = in_use.as_object().into_iter().flatten();
-    let counts = counts.map(|(key, count)| (key, count.as_u64().unwrap_or_default()));
-    let (done, left): (Vec<_>, Vec<_>) = counts.partition(|(key, _)| **key == configured);
-    let sum = |counts: &[(&String, u64)]| counts.iter().map(|(_, count)| count).sum::<u64>();
-    let mut text = format!("{} secrets would be rewrapped with {configured}\n", sum(&left));
-    for (key, count) in &left {
+    let mut remaining = in_use.decode()?;
+    let done = remaining.remove(&keys.configured).unwrap_or(0);
+    let (total, configured) = (remaining.values().sum::<u64>(), with_marks(&keys.configured));
+    let mut text = format!("{total} secrets would be rewrapped with {configured}\n");
+    for (key, count) in &remaining {
         text.push_str(&format!("  {count} are encrypted with {key}\n"));
     }
-    text.push_str(&format!("{} are already encrypted with it\n", sum(&done)));
+    text.push_str(&format!("{done} are already encrypted with it\n"));
     Ok(output::write(&text)?)
 }
 
-async fn status(session: &Session) -> Result<(), Failure> {
-    let keys = session.client.call(Call::get(&PATH)).await?.body;
-    let text = match (session.format, keys.get("nodes").and_then(Value::as_array)) {
-        (Format::Table, Some(nodes)) => {
-            let mut text = session.record(ABOUT, &keys);
-            text.push_str(&format!("\n{}", session.rows(NODES, nodes)));
-            if let Some(rewrap) = keys.get("rewrap").filter(|rewrap| !rewrap.is_null()) {
-                text.push_str(&format!("\n{}", session.record(REWRAP, rewrap)));
-            }
-            for problem in keys["problems"].as_array().into_iter().flatten() {
-                text.push_str(&format!("\n{}\n", output::full_cell(Some(problem))));
-            }
-            text
+async fn status(context: &Context) -> Result<(), Failure> {
+    let keys = context.client.send(requests::get_keys()).await?.into_json();
+    let mut text = context.record(ABOUT, &keys);
+    if context.format == Format::Table {
+        text.push_str(&format!("\n{}", context.rows(NODES, field!(KeysView: nodes).items(&keys))));
+        let rewrap = field!(KeysView: rewrap).json(&keys);
+        if !rewrap.is_null() {
+            text.push_str(&format!("\n{}", context.record(REWRAP, rewrap)));
         }
-        _ => output::json(&keys),
-    };
+        for problem in field!(KeysView: problems).items(&keys) {
+            text.push_str(&format!("\n{}\n", output::full_cell(Some(problem))));
+        }
+    }
     Ok(output::write(&text)?)
 }
 
 /// Starts a rotation or rewrap, and waits for it to finish unless `--no-wait` is set.
-async fn begin(session: &Session, verb: &str, options: &RewrapOptions) -> Result<(), Failure> {
-    let call = Call::new(Method::POST, &["cluster", "keys", verb]);
-    let call = call.body(json!({ "rows_per_second": options.rate }));
-    let mut rewrap = session.client.call(call).await?.body;
-    if !options.no_wait {
-        rewrap = wait(session, rewrap).await?;
-    }
-    output::write(&session.record(REWRAP, &rewrap))?;
-    match rewrap["failed"].as_u64() {
+async fn start(
+    context: &Context,
+    request: fn(&RewrapOrder) -> Request<RewrapView>,
+    options: &RewrapOptions,
+) -> Result<(), Failure> {
+    let started =
+        context.client.send(request(&RewrapOrder { rows_per_second: options.rate })).await?;
+    let rewrap = match options.no_wait {
+        true => started.into_json(),
+        false => wait(context, &started.decode()?).await?,
+    };
+    context.print_record(REWRAP, &rewrap)?;
+    match field!(RewrapView: failed).decode(&rewrap) {
         Some(failed) if failed > 0 => {
             let message =
                 format!("{failed} secrets could not be rewrapped and still need their old key");
@@ -154,36 +163,39 @@ async fn begin(session: &Session, verb: &str, options: &RewrapOptions) -> Result
     }
 }
 
-/// Waits for a rewrap to finish, across leader changes.
-async fn wait(session: &Session, begun: Value) -> Result<Value, Failure> {
+/// Waits for a rewrap to finish, across leader changes, and returns its JSON.
+async fn wait(context: &Context, started: &RewrapView) -> Result<Value, Failure> {
     let mut meter = ProgressMeter::new("rewrapping");
     let mut failed_polls = 0;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let rewrap = match session.client.call(Call::get(&PATH)).await {
-            Ok(answer) => answer.body["rewrap"].clone(),
+        let keys = match context.client.send(requests::get_keys()).await {
+            Ok(keys) => keys,
             // A failover is in progress, or the node at this URL is restarting.
-            Err(error) if error.exit() == Exit::Unavailable && failed_polls < FAILED_POLLS_MAX => {
+            Err(error)
+                if exit_of(&error) == Exit::Unavailable && failed_polls < FAILED_POLLS_MAX =>
+            {
                 failed_polls += 1;
                 continue;
             }
             Err(error) => return Err(error.into()),
         };
         failed_polls = 0;
-        if rewrap["began_at"] != begun["began_at"] || rewrap["key"] != begun["key"] {
+        let is_ours =
+            |rewrap: &RewrapView| rewrap.began_at == started.began_at && rewrap.key == started.key;
+        let Some(rewrap) = keys.decode()?.rewrap.filter(is_ours) else {
             return Err(Failure::new(
                 Exit::Refused,
                 "another rewrap was started while waiting for this one",
             ));
-        }
-        let number = |field: &str| rewrap[field].as_u64().unwrap_or_default();
-        let ended = rewrap["finished_at"].is_u64();
+        };
+        let finished = rewrap.finished_at.is_some();
         // The total was counted at the start, and secrets may have been added or removed since.
-        let rows_total = number("total").max(number("looked_at") + u64::from(!ended));
-        let rows = if ended { rows_total } else { number("looked_at") };
+        let rows_total = rewrap.total.max(rewrap.looked_at + u64::from(!finished));
+        let rows = if finished { rows_total } else { rewrap.looked_at };
         meter.show(Progress { rows, rows_total });
-        if ended {
-            return Ok(rewrap);
+        if finished {
+            return Ok(field!(KeysView: rewrap).json(keys.json()).clone());
         }
     }
 }

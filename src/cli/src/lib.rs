@@ -1,7 +1,7 @@
 //! The client commands of the `peat-gateway` binary.
 //!
 //! ```text
-//!   Command ──► org, formation, sink, … ──► Client ──► HTTP, to any node
+//!   Command ──► org, formation, sink, … ──► peat_gateway_client ──► HTTP, to any node
 //! ```
 //!
 //! This crate doesn't depend on the server. Results go to stdout and everything else to stderr, and [`Exit`] lists the
@@ -11,17 +11,19 @@ mod access;
 mod amount;
 mod audit;
 mod certificate;
-mod client;
 mod cluster;
+mod compat;
 mod completeness;
 mod confirm;
 mod connection;
 pub mod credential_files;
 mod document;
 mod enrollment;
+mod fields;
 mod formation;
 mod grant;
 mod idp;
+mod input;
 mod job;
 mod journal;
 mod keys;
@@ -31,9 +33,6 @@ mod org;
 pub mod output;
 mod overview;
 mod peat_node;
-#[cfg(test)]
-#[path = "../../../cluster/tests/it/support/ports.rs"]
-mod ports;
 mod progress;
 mod ready;
 mod recover;
@@ -51,11 +50,13 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use peat_gateway_client::Error;
 use peat_gateway_cluster::backup::SnapshotError;
 use peat_gateway_host::parent;
 
-pub use client::{Answer, Call, CallError, Client, STREAM_STALL_TIMEOUT, Streamed};
-pub use connection::{Connection, Session, authorities};
+#[doc(hidden)]
+pub use compat::{Answer, Call, CallError, Client, STREAM_STALL_TIMEOUT, Session, Streamed};
+pub use connection::{Connection, Context, read_ca_bundle};
 pub use output::Format;
 pub use peat_gateway_cluster::causes::chain;
 pub use peat_gateway_host::exit::Exit;
@@ -140,9 +141,21 @@ impl Failure {
     }
 }
 
-impl From<CallError> for Failure {
-    fn from(error: CallError) -> Self {
-        Self::new(error.exit(), error.to_string())
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::new(exit_of(&error), error.to_string())
+    }
+}
+
+/// Returns the exit code of a command whose request failed.
+fn exit_of(error: &Error) -> Exit {
+    match error {
+        Error::Usage(_) => Exit::Usage,
+        Error::Unreachable { .. } => Exit::Unavailable,
+        Error::Lost { .. } => Exit::UnknownOutcome,
+        Error::Problem { code, .. } if code == "unknown_outcome" => Exit::UnknownOutcome,
+        Error::Problem { status, .. } => Exit::of_status(*status),
+        Error::Unexpected { .. } => Exit::Failed,
     }
 }
 
@@ -171,11 +184,6 @@ pub fn required_org(org: Option<&str>) -> Result<&str, Failure> {
 fn required_formation(formation: Option<&str>) -> Result<&str, Failure> {
     let missing = || Failure::new(Exit::Usage, "specify a formation: --formation APP");
     formation.ok_or_else(missing)
-}
-
-/// Returns the segments of a path under a formation.
-fn of_formation<'p>(org: &'p str, app: &'p str, rest: &[&'p str]) -> Vec<&'p str> {
-    [&["orgs", org, "formations", app], rest].concat()
 }
 
 /// Prepares the process, parses `line`, and calls `run`. Prints a failure, and returns the exit code.
@@ -270,6 +278,21 @@ mod tests {
             assert_eq!(certificate::hexadecimal(text).as_deref(), Ok("ab01"), "{text}");
         }
         assert!(certificate::hexadecimal("ab0x").is_err());
+    }
+
+    #[test]
+    fn every_failure_has_the_exit_code_of_its_kind() {
+        let problem = |status, code: &str| {
+            exit_of(&Error::Problem { status, code: code.into(), detail: String::new() })
+        };
+        assert_eq!(problem(404, "not_found"), Exit::NotFound);
+        assert_eq!(problem(409, "already_exists"), Exit::Refused);
+        assert_eq!(problem(401, "unauthenticated"), Exit::Forbidden);
+        assert_eq!(problem(429, "quota_exceeded"), Exit::Unavailable);
+        assert_eq!(problem(503, "unknown_outcome"), Exit::UnknownOutcome);
+        assert_eq!(problem(500, "internal"), Exit::Failed);
+        let unreachable = Error::Unreachable { urls: String::new(), reason: String::new() };
+        assert_eq!(exit_of(&unreachable), Exit::Unavailable);
     }
 
     #[test]

@@ -1,51 +1,61 @@
 //! Fetches the first items of a list, across as many pages as needed.
 
+use std::str::FromStr;
+
 use peat_gateway_api_types::exact_json::ExactJson;
+use peat_gateway_client::{Client, Error, Request, Response};
 use serde_json::Value;
 
-use super::client::Answer;
-use super::{Call, CallError, Client};
+use super::fields::{Field, items};
 
 /// Maximum number of items that a node returns per page.
 const PAGE_ITEMS_MAX: usize = 1000;
 
-/// Returns at most `lines` items. `position` is the query parameter that requests the next page.
-pub(super) async fn newest(
-    client: &Client,
-    list: Call,
-    position: &str,
-    lines: usize,
-) -> Result<Vec<Value>, CallError> {
-    collect(client, list, position, lines, |items, _| items).await
-}
+/// The pages that hold the first items of a list.
+pub(super) struct Pages<T>(Vec<Response<Vec<T>>>);
 
-/// Like [`newest`] for a list whose pages are arrays, with numbers exactly as received.
-pub(super) async fn newest_exact(
-    client: &Client,
-    list: Call,
-    position: &str,
-    lines: usize,
-) -> Result<ExactJson, CallError> {
-    let items = collect(client, list, position, lines, |_, page| page.exact().into_items());
-    items.await.map(ExactJson::Array)
-}
-
-async fn collect<T>(
-    client: &Client,
-    list: Call,
-    position: &str,
-    lines: usize,
-    items_of: impl Fn(Vec<Value>, &Answer) -> Vec<T>,
-) -> Result<Vec<T>, CallError> {
-    let (mut items, mut next) = (Vec::new(), None);
-    loop {
-        let limit = (lines - items.len()).min(PAGE_ITEMS_MAX);
-        let (found, answer) =
-            client.page(list.clone().query("limit", limit).query_if(position, next)).await?;
-        items.extend(items_of(found, &answer));
-        next = answer.next_parameter(position);
-        if next.is_none() || items.len() >= lines {
-            return Ok(items);
+impl<T> Pages<T> {
+    /// Fetches at most `lines` items. `position` is the query parameter that selects a page, and `request` builds a
+    /// page's request from its limit and its position.
+    pub(super) async fn fetch<P: FromStr>(
+        client: &Client,
+        lines: usize,
+        position: Field<Option<P>>,
+        request: impl Fn(Option<usize>, Option<P>) -> Request<Vec<T>>,
+    ) -> Result<Self, Error> {
+        let (mut pages, mut count, mut next) = (Vec::new(), 0, None);
+        loop {
+            let limit = (lines - count).min(PAGE_ITEMS_MAX);
+            let page = fetch_page(client, request(Some(limit), next)).await?;
+            count += items(page.json()).len();
+            next = page.next_parameter(position.name()).and_then(|text| text.parse().ok());
+            pages.push(page);
+            if next.is_none() || count >= lines {
+                return Ok(Self(pages));
+            }
         }
     }
+
+    /// Returns the items.
+    pub(super) fn into_rows(self) -> Vec<Value> {
+        self.0.into_iter().flat_map(|page| items(page.json()).to_vec()).collect()
+    }
+
+    /// Returns the items as one array, with numbers exactly as received.
+    pub(super) fn exact(&self) -> ExactJson {
+        ExactJson::Array(self.0.iter().flat_map(|page| page.exact().into_items()).collect())
+    }
+}
+
+/// Fetches one page of a list, and checks that it is a list, so that another response can't pass for an empty page.
+pub(super) async fn fetch_page<T>(
+    client: &Client,
+    request: Request<Vec<T>>,
+) -> Result<Response<Vec<T>>, Error> {
+    let page = client.send(request).await?;
+    if page.json().is_array() {
+        return Ok(page);
+    }
+    let url = client.urls().first().map(ToString::to_string).unwrap_or_default();
+    Err(Error::Unexpected { url, reason: "expected a list".into() })
 }

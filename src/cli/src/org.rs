@@ -1,14 +1,19 @@
 //! `org`: manages organizations and their quotas.
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::{
+    FormationUsage, NewOrganization, OrganizationPatch, OrganizationView, QuotaUse, QuotasPatch,
+    Usage,
+};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::{Map, json};
+use serde_json::json;
 
 use super::confirm::Confirm;
+use super::fields::{columns, field};
 use super::output::Column;
 use super::overview::DryRun;
-use super::{Call, Connection, Failure, Format, Session, amount, output};
+use super::{Connection, Context, Failure, Format, amount, output};
 
 /// Arguments of `org`.
 #[derive(Args, Debug)]
@@ -90,81 +95,82 @@ struct Quotas {
     max_journal_bytes: Option<u64>,
 }
 
-const COLUMNS: &[Column] = &[
-    ("ORG", "/org_id"),
-    ("NAME", "/display_name"),
-    ("MAX FORMATIONS", "/quotas/max_formations"),
-    ("MAX SINKS", "/quotas/max_cdc_sinks"),
-    ("CREATED", "/created_at"),
-    ("REVISION", "/revision"),
-];
+const COLUMNS: &[Column] = columns! { OrganizationView:
+    ("ORG", org_id),
+    ("NAME", display_name),
+    ("MAX FORMATIONS", quotas.max_formations),
+    ("MAX SINKS", quotas.max_cdc_sinks),
+    ("CREATED", created_at),
+    ("REVISION", revision),
+};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    let call = match arguments.verb {
-        Verb::List => {
-            let orgs = session.client.list(Call::get(&["orgs"])).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &orgs))?);
-        }
+    let context = arguments.connection.connect(&Process)?;
+    let request = match arguments.verb {
+        Verb::List => return context.list(requests::list_organizations(), COLUMNS).await,
         Verb::Create { org, display_name } => {
             let display_name = display_name.unwrap_or_else(|| org.clone());
-            Call::new(Method::POST, &["orgs"])
-                .body(json!({"org_id": org, "display_name": display_name}))
+            requests::create_organization(&NewOrganization {
+                org_id: org,
+                display_name,
+                quotas: None,
+            })
         }
-        Verb::Usage { org } => return usage(&session, &org).await,
-        Verb::Get { org } => Call::get(&["orgs", &org]),
+        Verb::Usage { org } => return usage(&context, &org).await,
+        Verb::Get { org } => requests::get_organization(org),
         Verb::Update { org, display_name, quotas, if_match } => {
-            let mut body = Map::new();
-            if let Some(name) = display_name {
-                body.insert("display_name".into(), name.into());
-            }
-            let quotas = quotas.given();
-            if !quotas.is_empty() {
-                body.insert("quotas".into(), quotas.into());
-            }
-            Call::new(Method::PATCH, &["orgs", &org]).body(body.into()).revision(if_match)
+            let patch = OrganizationPatch { display_name, quotas: quotas.patch() };
+            requests::update_organization(org, &patch).if_match(if_match)
         }
         Verb::Delete { org, if_match, dry_run, confirm } => {
-            let call = Call::new(Method::DELETE, &["orgs", &org]).revision(if_match);
-            return dry_run.delete_confirmed(&session, call, &confirm).await;
+            let request = requests::delete_organization(org).if_match(if_match);
+            return dry_run.delete_confirmed(&context, request, &confirm).await;
         }
     };
-    let org = session.client.call(call).await?.body;
-    Ok(output::write(&session.record(COLUMNS, &org))?)
+    context.show(request, COLUMNS).await
 }
 
-async fn usage(session: &Session, org: &str) -> Result<(), Failure> {
-    let usage = session.client.call(Call::get(&["orgs", org, "usage"])).await?.body;
-    if session.format == Format::Json {
+async fn usage(context: &Context, org: &str) -> Result<(), Failure> {
+    let usage = context.client.send(requests::get_usage(org)).await?.into_json();
+    if context.format == Format::Json {
         return Ok(output::write(&output::json(&usage))?);
     }
+    let (used, allowed) = (field!(QuotaUse: used), field!(QuotaUse: allowed));
     let mut rows = Vec::new();
-    for owner in [&usage].into_iter().chain(usage["by_formation"].as_array().into_iter().flatten())
-    {
+    for owner in [&usage].into_iter().chain(field!(Usage: by_formation).items(&usage)) {
+        let app = field!(FormationUsage: app_id).json(owner);
+        // Every object is a quota, so the table includes those that a newer gateway adds.
         let quotas = owner.as_object().into_iter().flatten().filter(|(_, value)| value.is_object());
-        rows.extend(quotas.map(|(name, quota)| json!([name, owner["app_id"], quota])));
+        rows.extend(
+            quotas.map(|(name, quota)| json!([name, app, used.json(quota), allowed.json(quota)])),
+        );
     }
-    let columns =
-        [("QUOTA", "/0"), ("FORMATION", "/1"), ("USED", "/2/used"), ("LIMIT", "/2/allowed")];
-    Ok(output::write(&session.rows(&columns, &rows))?)
+    context
+        .print_rows(&[("QUOTA", "/0"), ("FORMATION", "/1"), ("USED", "/2"), ("LIMIT", "/3")], &rows)
 }
 
 impl Quotas {
-    fn given(&self) -> Map<String, serde_json::Value> {
-        [
-            ("max_formations", self.max_formations.map(u64::from)),
-            ("max_peers_per_formation", self.max_peers_per_formation.map(u64::from)),
-            ("max_documents_per_formation", self.max_documents_per_formation.map(u64::from)),
-            ("max_cdc_sinks", self.max_cdc_sinks.map(u64::from)),
-            ("max_enrollments_per_hour", self.max_enrollments_per_hour.map(u64::from)),
-            ("max_journal_bytes", self.max_journal_bytes),
-        ]
-        .into_iter()
-        .filter_map(|(name, value)| Some((name.to_owned(), value?.into())))
-        .collect()
+    /// Returns the specified quotas, or `None` if there are none.
+    fn patch(&self) -> Option<QuotasPatch> {
+        let counts = [
+            self.max_formations,
+            self.max_peers_per_formation,
+            self.max_documents_per_formation,
+            self.max_cdc_sinks,
+            self.max_enrollments_per_hour,
+        ];
+        let is_specified = counts.iter().any(Option::is_some) || self.max_journal_bytes.is_some();
+        is_specified.then_some(QuotasPatch {
+            max_formations: self.max_formations,
+            max_peers_per_formation: self.max_peers_per_formation,
+            max_documents_per_formation: self.max_documents_per_formation,
+            max_cdc_sinks: self.max_cdc_sinks,
+            max_enrollments_per_hour: self.max_enrollments_per_hour,
+            max_journal_bytes: self.max_journal_bytes,
+        })
     }
 }

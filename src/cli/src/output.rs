@@ -19,7 +19,7 @@ pub enum Format {
     Json,
 }
 
-/// A column: heading and JSON pointer into the row.
+/// A column: heading and JSON pointer into the row. For API responses, see [`crate::fields`].
 pub(crate) type Column = (&'static str, &'static str);
 
 /// Maximum cell width, which fits a hash. Longer text is truncated in tables, but never in JSON.
@@ -64,7 +64,7 @@ pub(crate) fn record(format: Format, columns: &[Column], record: &Value) -> Stri
             columns
                 .iter()
                 .map(|(heading, pointer)| {
-                    format!("{heading:<width$}  {}\n", field(record, pointer))
+                    format!("{heading:<width$}  {}\n", field_cell(record, pointer))
                 })
                 .collect()
         }
@@ -129,7 +129,7 @@ const TIMESTAMP_FIELDS: &[&str] = &[
 ];
 
 /// Renders a field for a table, formatting timestamps as dates and certificate lifetimes as durations.
-fn field(record: &Value, pointer: &str) -> String {
+fn field_cell(record: &Value, pointer: &str) -> String {
     let value = record.pointer(pointer);
     let name = pointer.rsplit('/').next().unwrap_or_default();
     match value.and_then(Value::as_u64) {
@@ -146,7 +146,7 @@ pub fn cell(value: Option<&Value>) -> String {
 
 /// Never truncates IDs that have an organization prefix, because users copy them into the next command.
 fn table_cell(row: &Value, pointer: &str) -> String {
-    let text = field(row, pointer);
+    let text = field_cell(row, pointer);
     if ["/api_token_id", "/binding_id", "/session_id"].contains(&pointer) {
         text
     } else {

@@ -1,13 +1,19 @@
-//! `search` and `watch`, plus shared helpers for listing across formations and for dry-run deletions.
+//! `search` and `watch`, and the `--dry-run` option of deletions.
 
 use clap::Args;
+use clap::builder::TypedValueParser;
 use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::query::{DryRunQuery, SearchQuery, Topic, Topics, WatchQuery};
+use peat_gateway_api_types::{DeletionPreview, SearchHit};
+use peat_gateway_client::{Request, requests};
 use peat_gateway_config::Process;
 use serde_json::Value;
 
 use super::confirm::Confirm;
+use super::fields::{columns, field};
+use super::input::one_of;
 use super::output::Column;
-use super::{Call, Connection, Exit, Failure, Session, output};
+use super::{Connection, Context, Exit, Failure, exit_of, output};
 
 /// Arguments of `search`.
 #[derive(Args, Debug)]
@@ -27,41 +33,45 @@ pub struct WatchArguments {
     #[arg(long)]
     org: Option<String>,
     /// Topics to print
-    #[arg(long, value_delimiter = ',', default_value = "changed", value_parser = ["changed", "flow", "cluster"])]
-    topics: Vec<String>,
+    #[arg(long, value_delimiter = ',', default_value = "changed", value_parser = topic())]
+    topics: Vec<Topic>,
 }
 
-const HITS: &[Column] = &[
-    ("KIND", "/kind"),
-    ("NAME", "/name"),
-    ("ORG", "/org_id"),
-    ("FORMATION", "/app_id"),
-    ("PATH", "/path"),
-];
+fn topic() -> impl TypedValueParser<Value = Topic> {
+    one_of([("changed", Topic::Changed), ("flow", Topic::Flow), ("cluster", Topic::Cluster)])
+}
 
-const REMOVAL: &[Column] = &[
-    ("FORMATIONS", "/formations"),
-    ("CERTIFICATES", "/certificates"),
-    ("TOKENS", "/tokens"),
-    ("PENDING DEVICES", "/waiting_devices"),
-    ("DOCUMENTS", "/documents"),
-    ("SINKS", "/sinks"),
-    ("DEAD LETTERS", "/dead_letters"),
-    ("UNDELIVERED EVENTS", "/undelivered_events"),
-];
+const HITS: &[Column] = columns! { SearchHit:
+    ("KIND", kind),
+    ("NAME", name),
+    ("ORG", org_id),
+    ("FORMATION", app_id),
+    ("PATH", path),
+};
+
+const REMOVAL: &[Column] = columns! { DeletionPreview:
+    ("FORMATIONS", formations),
+    ("CERTIFICATES", certificates),
+    ("TOKENS", tokens),
+    ("PENDING DEVICES", waiting_devices),
+    ("DOCUMENTS", documents),
+    ("SINKS", sinks),
+    ("DEAD LETTERS", dead_letters),
+    ("UNDELIVERED EVENTS", undelivered_events),
+};
 
 /// Prints the search results.
 pub(super) async fn search(arguments: SearchArguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    let hits = session.client.list(Call::get(&["search"]).query("q", arguments.text)).await?;
-    Ok(output::write(&session.rows(HITS, &hits))?)
+    let context = arguments.connection.connect(&Process)?;
+    context.list(requests::search().query(&SearchQuery { q: Some(arguments.text) }), HITS).await
 }
 
 /// Prints each message as a line of JSON, until stdout is closed or the node closes the stream.
 pub(super) async fn watch(arguments: WatchArguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    let call = Call::get(&["watch"]).query("topics", arguments.topics.join(","));
-    let mut stream = session.client.stream(with(call, "org_id", arguments.org)).await?;
+    let context = arguments.connection.connect(&Process)?;
+    let query =
+        WatchQuery { topics: Some(Topics(arguments.topics)), org_id: arguments.org, after: None };
+    let mut stream = context.client.stream(requests::watch().query(&query)).await?;
     let mut pending = Vec::new();
     while !output::is_closed() {
         let chunk = stream.chunk().await?;
@@ -87,22 +97,7 @@ fn read_message(text: &str) -> Option<Value> {
     )
 }
 
-/// Adds a query parameter if `value` is present.
-pub(super) fn with(call: Call, name: &str, value: Option<impl ToString>) -> Call {
-    value.into_iter().fold(call, |call, value| call.query(name, value))
-}
-
-/// Prints a list that spans formations, prefixing each row with its organization and formation.
-pub(super) async fn list(
-    session: &Session,
-    call: Call,
-    org: Option<String>,
-    columns: &[Column],
-) -> Result<(), Failure> {
-    let rows = session.client.list(with(call, "org_id", org)).await?;
-    let columns = [&[("ORG", "/org_id"), ("FORMATION", "/app_id")], columns].concat();
-    Ok(output::write(&session.rows(&columns, &rows))?)
-}
+const DRY_RUN: DryRunQuery = DryRunQuery { dry_run: Some(true) };
 
 /// The `--dry-run` option of delete commands.
 #[derive(Args, Debug)]
@@ -114,34 +109,37 @@ pub(super) struct DryRun {
 
 impl DryRun {
     /// Sends a delete request, or prints what it would remove.
-    pub(super) async fn delete(&self, session: &Session, call: Call) -> Result<(), Failure> {
-        let answer =
-            session.client.call(with(call, "dry_run", self.dry_run.then_some(true))).await?;
+    pub(super) async fn delete(
+        &self,
+        context: &Context,
+        request: Request<Option<DeletionPreview>>,
+    ) -> Result<(), Failure> {
         if self.dry_run {
-            output::write(&session.record(REMOVAL, &answer.body))?;
+            return context.show(request.query(&DRY_RUN), REMOVAL).await;
         }
+        context.client.send(request).await?;
         Ok(())
     }
 
     /// Like [`DryRun::delete`], but first asks whether to disconnect the devices that are affected.
     pub(super) async fn delete_confirmed(
         &self,
-        session: &Session,
-        call: Call,
+        context: &Context,
+        request: Request<Option<DeletionPreview>>,
         confirm: &Confirm,
     ) -> Result<(), Failure> {
         if !self.dry_run {
-            match session.client.call(call.clone().query("dry_run", true)).await {
+            match context.client.send(request.clone().query(&DRY_RUN)).await {
                 Ok(preview) => {
                     confirm.devices(
-                        preview.body["connected_devices"].as_array().map_or(&[], Vec::as_slice),
+                        field!(DeletionPreview: connected_devices).items(preview.json()),
                     )?;
                 }
                 // The first release has no dry run, and rejects the parameter.
-                Err(error) if error.exit() == Exit::Refused => {}
+                Err(error) if exit_of(&error) == Exit::Refused => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        self.delete(session, call).await
+        self.delete(context, request).await
     }
 }

@@ -4,10 +4,12 @@ use std::io::Read as _;
 use std::path::Path;
 
 use clap::{Args, ValueEnum};
+use peat_gateway_api_types::CredentialsView;
 use peat_gateway_cluster::saved_text::decode;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
+use super::fields::{Field, field};
 use super::{Exit, Failure};
 
 /// Maximum size of a file with a shared key, in bytes.
@@ -43,17 +45,17 @@ pub(super) enum Format {
 impl Settings {
     /// Renders the settings from the response of `GET …/credentials`.
     pub(super) fn render(&self, format: Format, credentials: &Value) -> Result<String, Failure> {
-        let field = |name: &str| {
-            credentials[name].as_str().ok_or_else(|| {
+        let required = |field: Field<String>| {
+            field.decode(credentials).ok_or_else(|| {
                 Failure::new(Exit::Failed, "the gateway doesn't export a shared key; upgrade it")
             })
         };
-        let (app_id, key, gateway) =
-            (field("device_app_id")?, field("shared_key")?, field("gateway_id")?);
-        let advertised = credentials["mesh_addresses"].as_array().into_iter().flatten();
-        let addresses: Vec<&str> = match &self.address {
-            Some(address) => vec![address],
-            None => advertised.filter_map(Value::as_str).collect(),
+        let app_id = required(field!(CredentialsView: device_app_id))?;
+        let key = required(field!(CredentialsView: shared_key))?;
+        let gateway = required(field!(CredentialsView: gateway_id))?;
+        let addresses = match &self.address {
+            Some(address) => vec![address.clone()],
+            None => field!(CredentialsView: mesh_addresses).decode(credentials).unwrap_or_default(),
         };
         if addresses.is_empty() {
             let remedy = "the gateway doesn't know where devices reach it; pass --address HOST:PORT, or set \
@@ -72,8 +74,8 @@ impl Settings {
         let name = self.name.as_deref();
         let settings = [
             ("node-id", "PEAT_NODE_NODE_ID", "nodeId", name),
-            ("app-id", "PEAT_NODE_APP_ID", "appId", Some(app_id)),
-            ("shared-key", KEY_VARIABLE, "sharedKey", Some(key)),
+            ("app-id", "PEAT_NODE_APP_ID", "appId", Some(app_id.as_str())),
+            ("shared-key", KEY_VARIABLE, "sharedKey", Some(key.as_str())),
             ("peer", "PEAT_NODE_PEERS", "peers", Some(joined.as_str())),
         ];
         let lines = settings.into_iter().filter_map(|(flag, variable, helm, value)| {

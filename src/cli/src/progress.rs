@@ -19,7 +19,7 @@ pub(super) struct ProgressMeter {
 }
 
 impl ProgressMeter {
-    /// Starts a meter. `label` is its label, such as `saving`.
+    /// Starts a meter with a label, such as `saving`.
     pub(super) fn new(label: &'static str) -> Self {
         let terminal = std::io::stderr().is_terminal();
         Self { label, terminal, started: Instant::now(), last_update: None }

@@ -3,13 +3,18 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
+use peat_gateway_api_types::{
+    Claims, RuleBody, RuleEffect, RuleView, SimulationBody, SimulationView, TriedRule, Written,
+};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::{Map, Value};
 
+use super::fields::{columns, field};
 use super::grant::Grant;
+use super::input::from_json;
 use super::output::{Column, Format};
-use super::{Call, Connection, Exit, Failure, credential_files, output};
+use super::{Connection, Exit, Failure, credential_files, output};
 
 /// Arguments of `rule`.
 #[derive(Args, Debug)]
@@ -54,10 +59,10 @@ enum Verb {
 struct RuleOptions {
     /// Claim that must equal or contain a value, such as realm_access.roles=pilot; if repeated, all must match
     #[arg(long = "claim", value_name = "PATH=VALUE", value_parser = equality, required_unless_present = "when")]
-    claims: Vec<Value>,
+    claims: Vec<Written>,
     /// JSON condition that must hold in addition to any --claim
     #[arg(long, value_name = "JSON", value_parser = object)]
-    when: Option<Value>,
+    when: Option<Map<String, Value>>,
     /// Deny matching devices instead of admitting them
     #[arg(long, conflicts_with_all = ["tier", "permissions", "valid_for"])]
     deny: bool,
@@ -78,18 +83,27 @@ struct RuleOptions {
 }
 
 impl RuleOptions {
-    fn body(self) -> Value {
-        let conditions: Vec<_> = self.claims.into_iter().chain(self.when).collect();
-        json!({
-            "when": if let [only] = &conditions[..] { only.clone() } else { json!({"all": conditions}) },
-            "effect": if self.deny { "deny" } else { "allow" },
-            "tier": (!self.deny).then(|| self.grant.tier.wire()),
-            "permissions": self.grant.permission_bits(),
-            "certificate_validity_ms": self.grant.valid_for,
-            "priority": self.priority,
-            "app_id": self.formation,
-            "idp_id": self.provider,
-            "label": self.label.unwrap_or_default(),
+    fn body(self) -> Result<RuleBody, Failure> {
+        let mut conditions = self.claims;
+        if let Some(when) = self.when {
+            conditions.push(from_json("--when", when.into())?);
+        }
+        let when = match <[Written; 1]>::try_from(conditions) {
+            Ok([only]) => only,
+            Err(all) => Written { all: Some(all), ..Default::default() },
+        };
+        Ok(RuleBody {
+            when: Some(when),
+            claim_key: None,
+            claim_value: None,
+            effect: if self.deny { RuleEffect::Deny } else { RuleEffect::Allow },
+            tier: (!self.deny).then_some(self.grant.tier),
+            permissions: self.grant.permission_bits(),
+            certificate_validity_ms: self.grant.valid_for,
+            priority: self.priority,
+            app_id: self.formation,
+            idp_id: self.provider,
+            label: self.label.unwrap_or_default(),
         })
     }
 }
@@ -101,7 +115,7 @@ struct SimulationInput {
     formation: String,
     /// Raw claims as JSON
     #[arg(long, value_name = "JSON", value_parser = object, group = "proof")]
-    claims: Option<Value>,
+    claims: Option<Claims>,
     /// File with a token from a provider, or - for standard input
     #[arg(long, value_name = "FILE", group = "proof")]
     provider_token: Option<PathBuf>,
@@ -117,54 +131,61 @@ struct SimulationInput {
 }
 
 impl SimulationInput {
-    fn body(self) -> Result<Value, Failure> {
-        Ok(json!({
-            "app_id": self.formation,
-            "idp_id": self.provider,
-            "claims": self.claims,
-            "token": self.provider_token.as_deref().map(credential_files::text).transpose()?.as_deref(),
-            "assertion": self.assertion.as_deref().map(credential_files::assertion).transpose()?,
-            "certificate": self.certificate.as_deref().map(credential_files::certificates).transpose()?,
-        }))
+    fn body(self) -> Result<SimulationBody, Failure> {
+        let token = self.provider_token.as_deref().map(credential_files::text).transpose()?;
+        Ok(SimulationBody {
+            app_id: self.formation,
+            idp_id: self.provider,
+            claims: self.claims,
+            token: token.as_deref().cloned(),
+            assertion: self.assertion.as_deref().map(credential_files::assertion).transpose()?,
+            certificate: self
+                .certificate
+                .as_deref()
+                .map(credential_files::certificates)
+                .transpose()?,
+        })
     }
 }
 
-fn equality(text: &str) -> Result<Value, &'static str> {
+fn equality(text: &str) -> Result<Written, &'static str> {
     let (claim, value) =
         text.split_once('=').ok_or("expected PATH=VALUE, such as groups=pilots")?;
     if claim.ends_with(['!', '<', '>', '~']) || value.starts_with('=') {
         return Err("only a single = is supported here; use --when for other comparisons");
     }
-    Ok(json!({"claim": claim.trim(), "equals": value.trim()}))
+    let (claim, equals) = (Some(claim.trim().into()), Some(value.trim().into()));
+    Ok(Written { claim, equals, ..Default::default() })
 }
 
-fn object(text: &str) -> Result<Value, String> {
-    serde_json::from_str(text)
-        .map(Value::Object)
-        .map_err(|error| format!("expected a JSON object: {error}"))
+fn object(text: &str) -> Result<Map<String, Value>, String> {
+    serde_json::from_str(text).map_err(|error| format!("expected a JSON object: {error}"))
 }
 
-const COLUMNS: &[Column] = &[
-    ("RULE", "/rule_id"),
-    ("PRIORITY", "/priority"),
-    ("EFFECT", "/effect"),
-    ("TIER", "/tier"),
-    ("PERMISSIONS", "/permissions"),
-    ("FORMATION", "/app_id"),
-    ("PROVIDER", "/idp_id"),
-    ("LABEL", "/label"),
-    ("WHEN", "/summary"),
-];
-const VERDICT_COLUMNS: &[Column] = &[
-    ("RULE", "/rule/rule_id"),
-    ("EFFECT", "/rule/effect"),
-    ("TIER", "/rule/tier"),
-    ("VERDICT", "/verdict"),
-    ("DECIDES", "/decides"),
-    ("MISSING", "/missing_claims"),
-    ("WHEN", "/rule/summary"),
-];
-const DECISION_COLUMNS: &[Column] = &[("NAME", "/name"), ("DECISION", "/reason")];
+const COLUMNS: &[Column] = columns! { RuleView:
+    ("RULE", rule_id),
+    ("PRIORITY", priority),
+    ("EFFECT", effect),
+    ("TIER", tier),
+    ("PERMISSIONS", permissions),
+    ("FORMATION", app_id),
+    ("PROVIDER", idp_id),
+    ("LABEL", label),
+    ("WHEN", summary),
+};
+const VERDICT_COLUMNS: &[Column] = columns! { TriedRule:
+    ("RULE", rule.rule_id),
+    ("EFFECT", rule.effect),
+    ("TIER", rule.tier),
+    ("VERDICT", verdict),
+    ("DECIDES", decides),
+    ("MISSING", missing_claims),
+    ("WHEN", rule.summary),
+};
+const DECISION_COLUMNS: &[Column] = columns! { SimulationView:
+    ("NAME", name),
+    ("DECISION", reason),
+};
 
 /// Runs the subcommand.
 ///
@@ -172,32 +193,27 @@ const DECISION_COLUMNS: &[Column] = &[("NAME", "/name"), ("DECISION", "/reason")
 /// The gateway rejects a request or is unreachable. A simulation that denies the device exits with
 /// [`Exit::Failed`].
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
+    let context = arguments.connection.connect(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
-    let all = ["orgs", org, "policy-rules"];
-    let one = |method, id: &str| Call::new(method, &["orgs", org, "policy-rules", id]);
-    let call = match arguments.verb {
-        Verb::Create(options) => Call::new(Method::POST, &all).body(options.body()),
-        Verb::Get { rule } => one(Method::GET, &rule),
-        Verb::Replace { rule, options } => one(Method::PUT, &rule).body(options.body()),
-        Verb::Delete { rule } => {
-            return Ok(session.client.call(one(Method::DELETE, &rule)).await.map(drop)?);
-        }
-        Verb::List => {
-            let rules = session.client.list(Call::get(&all)).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &rules))?);
-        }
+    let request = match arguments.verb {
+        Verb::Create(options) => requests::create_rule(org, &options.body()?),
+        Verb::Get { rule } => requests::get_rule(org, rule),
+        Verb::Replace { rule, options } => requests::replace_rule(org, rule, &options.body()?),
+        Verb::Delete { rule } => return context.execute(requests::delete_rule(org, rule)).await,
+        Verb::List => return context.list(requests::list_rules(org), COLUMNS).await,
         Verb::Simulate(input) => {
-            let result =
-                session.client.call(one(Method::POST, "simulate").body(input.body()?)).await?.body;
-            if let (Format::Table, Some(verdicts)) = (session.format, result["rules"].as_array()) {
-                output::write(&(session.rows(VERDICT_COLUMNS, verdicts) + "\n"))?;
+            let request = requests::simulate_rules(org, &input.body()?);
+            let result = context.client.send(request).await?.into_json();
+            if context.format == Format::Table {
+                let verdicts = field!(SimulationView: rules).items(&result);
+                output::write(&(context.rows(VERDICT_COLUMNS, verdicts) + "\n"))?;
             }
-            output::write(&session.record(DECISION_COLUMNS, &result))?;
-            let denied = || Failure::new(Exit::Failed, "the device would not be admitted");
-            return (result["admitted"] == true).then_some(()).ok_or_else(denied);
+            context.print_record(DECISION_COLUMNS, &result)?;
+            return match field!(SimulationView: admitted).decode(&result) {
+                Some(true) => Ok(()),
+                _ => Err(Failure::new(Exit::Failed, "the device would not be admitted")),
+            };
         }
     };
-    let rule = session.client.call(call).await?.body;
-    Ok(output::write(&session.record(COLUMNS, &rule))?)
+    context.show(request, COLUMNS).await
 }

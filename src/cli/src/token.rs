@@ -1,14 +1,15 @@
 //! `token`: the tokens that devices use to enroll.
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::{TokenBody, TokenView};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use peat_gateway_host::clock::unix_ms;
-use reqwest::Method;
-use serde_json::Value;
 
+use super::fields::{columns, field};
 use super::grant::Grant;
-use super::output::Column;
-use super::{Call, Connection, Failure, amount, output};
+use super::output::{Column, Format};
+use super::{Connection, Failure, amount, output};
 
 /// Arguments of `token`.
 #[derive(Args, Debug)]
@@ -65,60 +66,50 @@ enum Verb {
     },
 }
 
-const COLUMNS: &[Column] = &[
-    ("TOKEN", "/token_id"),
-    ("FORMATION", "/app_id"),
-    ("LABEL", "/label"),
-    ("USES", "/uses"),
-    ("MAX USES", "/max_uses"),
-    ("EXPIRES", "/expires_at"),
-    ("REVOKED", "/revoked"),
-    ("TIER", "/tier"),
-    ("PERMISSIONS", "/permissions"),
-    ("CREATED BY", "/created_by"),
-];
+const COLUMNS: &[Column] = columns! { TokenView:
+    ("TOKEN", token_id),
+    ("FORMATION", app_id),
+    ("LABEL", label),
+    ("USES", uses),
+    ("MAX USES", max_uses),
+    ("EXPIRES", expires_at),
+    ("REVOKED", revoked),
+    ("TIER", (rights).tier),
+    ("PERMISSIONS", (rights).permissions),
+    ("CREATED BY", created_by),
+};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
+    let context = arguments.connection.connect(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
-    let call = match arguments.verb {
+    match arguments.verb {
         Verb::Create { formation, label, uses, expires_in, grant } => {
-            let mut body = grant.fields();
-            body.insert("app_id".into(), formation.into());
-            body.insert("label".into(), label.into());
-            let now = unix_ms();
-            let optional = [
-                ("max_uses", uses.map(u64::from)),
-                ("expires_at", expires_in.map(|end| now.saturating_add(end))),
-            ];
-            for (name, value) in optional {
-                body.extend(value.map(|value| (name.to_owned(), value.into())));
-            }
-            let call = Call::new(Method::POST, &["orgs", org, "tokens"]).body(Value::Object(body));
-            let made = session.client.call(call).await?.body;
-            let text = match (session.format, made.get("token").and_then(Value::as_str)) {
-                (output::Format::Table, Some(token)) => format!("{token}\n"),
-                _ => output::json(&made),
+            let body = TokenBody {
+                app_id: formation,
+                label,
+                max_uses: uses,
+                expires_at: expires_in.map(|lifetime| unix_ms().saturating_add(lifetime)),
+                tier: grant.tier,
+                permissions: grant.permission_bits(),
+                certificate_validity_ms: grant.valid_for,
             };
-            return Ok(output::write(&text)?);
+            let created =
+                context.client.send(requests::create_token(org, &body)).await?.into_json();
+            let text = match (context.format, field!(TokenView: token).decode(&created).flatten()) {
+                (Format::Table, Some(token)) => format!("{token}\n"),
+                _ => output::json(&created),
+            };
+            Ok(output::write(&text)?)
         }
         Verb::List { formation } => {
-            let call = Call::get(&["orgs", org, "formations", &formation, "tokens"]);
-            let tokens = session.client.list(call).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &tokens))?);
+            context.list(requests::list_tokens(org, formation), COLUMNS).await
         }
-        Verb::Delete { id } => {
-            let call = Call::new(Method::DELETE, &["orgs", org, "tokens", &id]);
-            session.client.call(call).await?;
-            return Ok(());
-        }
-        Verb::Get { id } => Call::get(&["orgs", org, "tokens", &id]),
-        Verb::Revoke { id } => Call::new(Method::POST, &["orgs", org, "tokens", &id, "revoke"]),
-    };
-    let token = session.client.call(call).await?.body;
-    Ok(output::write(&session.record(COLUMNS, &token))?)
+        Verb::Delete { id } => context.execute(requests::delete_token(org, id)).await,
+        Verb::Get { id } => context.show(requests::get_token(org, id), COLUMNS).await,
+        Verb::Revoke { id } => context.show(requests::revoke_token(org, id), COLUMNS).await,
+    }
 }

@@ -1,17 +1,22 @@
 //! `cluster upgrade`, which enables a newer build's commands, and `cluster settings`.
 
 use clap::Args;
-use reqwest::Method;
-use serde_json::{Map, Value, json};
+use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::{
+    RaisedView, SettingsPatch, SettingsView, UpgradeOrder, UpgradeView, Who,
+};
+use peat_gateway_client::requests;
 
+use super::fields::columns;
+use super::input::one_of;
 use super::output::{Column, Format};
-use super::{Call, Failure, Session, amount, output};
+use super::{Context, Failure, amount, output};
 
 #[derive(Args, Debug)]
 pub(super) struct Changes {
     /// Whether the leader finishes an upgrade automatically or waits for an operator
-    #[arg(long, value_parser = ["auto", "manual"])]
-    upgrade: Option<String>,
+    #[arg(long, value_parser = one_of([("auto", Who::Auto), ("manual", Who::Manual)]))]
+    upgrade: Option<Who>,
     /// Retention of idempotency keys, such as 24h; a number without a unit is in ms
     #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
     idempotency_retention_ms: Option<u64>,
@@ -20,69 +25,59 @@ pub(super) struct Changes {
     journal_retention_ms: Option<u64>,
 }
 
-const SETTINGS: &[Column] = &[
-    ("version", "/version"),
-    ("upgrade", "/upgrade"),
-    ("idempotency_retention_ms", "/idempotency_retention_ms"),
-    ("journal_retention_ms", "/journal_retention_ms"),
-];
+const SETTINGS: &[Column] = columns! { SettingsView:
+    ("version", version),
+    ("upgrade", upgrade),
+    ("idempotency_retention_ms", idempotency_retention_ms),
+    ("journal_retention_ms", journal_retention_ms),
+};
 
 /// Finishes an upgrade.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
-pub(super) async fn upgrade(session: &Session, without: &[String]) -> Result<(), Failure> {
-    let call = Call::new(Method::POST, &["cluster", "upgrade"]);
-    let call = call.body(json!({ "without": without }));
-    let raised = session.client.call(call).await?.body;
-    let text = match session.format {
-        Format::Json => output::json(&raised),
-        Format::Table if raised.get("from") == raised.get("to") => format!(
-            "nothing to finish: the cluster is at version {}, the latest that every member supports\n",
-            output::cell(raised.get("to"))
-        ),
-        Format::Table => format!(
-            "upgraded the cluster to version {} from {}\n",
-            output::cell(raised.get("to")),
-            output::cell(raised.get("from"))
-        ),
+pub(super) async fn upgrade(context: &Context, without: Vec<String>) -> Result<(), Failure> {
+    let response = context.client.send(requests::finish_upgrade(&UpgradeOrder { without })).await?;
+    let text = match context.format {
+        Format::Json => output::json(response.json()),
+        Format::Table => match response.decode()? {
+            RaisedView { from, to } if from == to => format!(
+                "nothing to finish: the cluster is at version {to}, the latest that every member supports\n"
+            ),
+            RaisedView { from, to } => {
+                format!("upgraded the cluster to version {to} from {from}\n")
+            }
+        },
     };
     Ok(output::write(&text)?)
 }
 
 /// Shows or changes the settings.
-pub(super) async fn settings(session: &Session, changes: Changes) -> Result<(), Failure> {
-    let body: Map<String, Value> = [
-        ("upgrade", changes.upgrade.map(Value::from)),
-        ("idempotency_retention_ms", changes.idempotency_retention_ms.map(Value::from)),
-        ("journal_retention_ms", changes.journal_retention_ms.map(Value::from)),
-    ]
-    .into_iter()
-    .filter_map(|(name, value)| Some((name.to_owned(), value?)))
-    .collect();
-    let path = ["cluster", "settings"];
-    let call = match body.is_empty() {
-        true => Call::get(&path),
-        false => Call::new(Method::PATCH, &path).body(Value::Object(body)),
+pub(super) async fn settings(context: &Context, changes: Changes) -> Result<(), Failure> {
+    let request = match changes {
+        Changes { upgrade: None, idempotency_retention_ms: None, journal_retention_ms: None } => {
+            requests::get_settings()
+        }
+        Changes { upgrade, idempotency_retention_ms, journal_retention_ms } => {
+            requests::update_settings(&SettingsPatch {
+                idempotency_retention_ms,
+                journal_retention_ms,
+                upgrade,
+            })
+        }
     };
-    let settings = session.client.call(call).await?.body;
-    Ok(output::write(&session.record(SETTINGS, &settings))?)
+    context.show(request, SETTINGS).await
 }
 
 /// Describes what an upgrade is waiting for, one item per line.
-pub(super) fn waits_for(upgrade: &Value) -> String {
-    let Some(to) = upgrade.get("to") else {
-        return String::new();
-    };
-    let to = output::cell(Some(to));
-    let held_back = upgrade.get("held_back_by").and_then(Value::as_array);
-    let held_back: Vec<String> =
-        held_back.into_iter().flatten().map(|reason| output::full_cell(Some(reason))).collect();
-    if !held_back.is_empty() {
-        let lines: String = held_back.iter().map(|reason| format!("  {reason}\n")).collect();
+pub(super) fn describe(upgrade: &UpgradeView) -> String {
+    let UpgradeView { to, held_back_by, automatic_in_ms } = upgrade;
+    if !held_back_by.is_empty() {
+        let lines: String =
+            held_back_by.iter().map(|reason| format!("  {}\n", with_marks(reason))).collect();
         return format!("upgrade to version {to} is blocked by\n{lines}");
     }
-    match upgrade.get("automatic_in_ms").and_then(Value::as_u64) {
+    match automatic_in_ms {
         Some(wait_ms) => format!(
             "upgrade to version {to} finishes in {} s; run `peat-gateway cluster upgrade` to finish it now\n",
             wait_ms.div_ceil(1000)

@@ -2,62 +2,79 @@
 
 use std::time::Duration;
 
-use reqwest::Method;
-use serde_json::Value;
+use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::{MemberBackups, MemberVitals};
+use peat_gateway_client::requests;
 
+use super::fields::{columns, items};
 use super::output::Column;
-use super::{Call, Exit, Failure, Session, output};
+use super::{Context, Exit, Failure, output};
 
 /// Polling interval while waiting for the nodes to finish saving.
 const SAVING_INTERVAL: Duration = Duration::from_millis(300);
 
-const VITALS: &[Column] = &[
-    ("NAME", "/name"),
-    ("UPTIME MS", "/vitals/uptime_ms"),
-    ("FREE BYTES", "/vitals/disk_free_bytes"),
-    ("CLOCK OFFSET MS", "/vitals/clock_offset_ms"),
-    ("PEER CERTIFICATE EXPIRES", "/vitals/peer_certificate_expires_at"),
-    ("API CERTIFICATE EXPIRES", "/vitals/api_certificate_expires_at"),
-    ("PROBLEM", "/problem"),
-];
+const VITALS: &[Column] = columns! { MemberVitals:
+    ("NAME", (member).name),
+    ("UPTIME MS", vitals?.uptime_ms),
+    ("FREE BYTES", vitals?.disk_free_bytes),
+    ("CLOCK OFFSET MS", vitals?.clock_offset_ms),
+    ("PEER CERTIFICATE EXPIRES", vitals?.peer_certificate_expires_at),
+    ("API CERTIFICATE EXPIRES", vitals?.api_certificate_expires_at),
+    ("PROBLEM", (member).problem),
+};
 
-const BACKUPS: &[Column] = &[
-    ("NAME", "/name"),
-    ("DIRECTORY", "/backups/directory"),
-    ("LAST", "/backups/snapshots/0/saved_at"),
-    ("INDEX", "/backups/snapshots/0/index"),
-    ("BYTES", "/backups/snapshots/0/bytes"),
-    ("NEXT", "/backups/next_at"),
-    ("FAILURE", "/backups/failure/reason"),
-    ("PROBLEM", "/problem"),
-];
+const BACKUPS: &[Column] = columns! { MemberBackups:
+    ("NAME", (member).name),
+    ("DIRECTORY", backups?.directory),
+    ("LAST", backups?.snapshots[0].saved_at),
+    ("INDEX", backups?.snapshots[0].index),
+    ("BYTES", backups?.snapshots[0].bytes),
+    ("NEXT", backups?.next_at),
+    ("FAILURE", backups?.failure?.reason),
+    ("PROBLEM", (member).problem),
+};
 
 /// Prints each node's vitals.
-pub(super) async fn vitals(session: &Session) -> Result<(), Failure> {
-    let nodes = session.client.list(Call::get(&["cluster", "vitals"])).await?;
-    Ok(output::write(&session.rows(VITALS, &nodes))?)
+pub(super) async fn vitals(context: &Context) -> Result<(), Failure> {
+    context.list(requests::list_vitals(), VITALS).await
 }
 
 /// Prints each node's backups. With `now`, the nodes save one first, and the command fails unless all succeed.
-pub(super) async fn backups(session: &Session, now: bool) -> Result<(), Failure> {
-    let path = ["cluster", "backups"];
-    let method = if now { Method::POST } else { Method::GET };
-    let (mut nodes, _) = session.client.page(Call::new(method, &path)).await?;
-    let not_ordered = trouble(&nodes, "/problem");
-    while now && nodes.iter().any(|node| node["backups"]["saving"] == true) {
-        tokio::time::sleep(SAVING_INTERVAL).await;
-        nodes = session.client.list(Call::get(&path)).await?;
+pub(super) async fn backups(context: &Context, now: bool) -> Result<(), Failure> {
+    if !now {
+        return context.list(requests::list_backups(), BACKUPS).await;
     }
-    output::write(&session.rows(BACKUPS, &nodes))?;
-    let failed = not_ordered
-        .or_else(|| trouble(&nodes, "/problem"))
-        .or_else(|| trouble(&nodes, "/backups/failure/reason"));
-    failed.filter(|_| now).map_or(Ok(()), Err)
+    let mut response = context.client.send(requests::back_up_now()).await?;
+    let mut nodes = response.decode()?;
+    let not_started = first_failure(&nodes, member_problem);
+    while nodes.iter().any(|node| node.backups.as_ref().is_some_and(|backups| backups.saving)) {
+        tokio::time::sleep(SAVING_INTERVAL).await;
+        response = context.client.list(requests::list_backups()).await?;
+        nodes = response.decode()?;
+    }
+    context.print_rows(BACKUPS, items(response.json()))?;
+    not_started
+        .or_else(|| first_failure(&nodes, member_problem))
+        .or_else(|| first_failure(&nodes, backup_failure))
+        .map_or(Ok(()), Err)
 }
 
-/// Returns a failure for the first node that has a string at `pointer`.
-fn trouble(nodes: &[Value], pointer: &str) -> Option<Failure> {
-    let node = nodes.iter().find(|node| node.pointer(pointer).is_some_and(Value::is_string))?;
-    let (name, why) = (output::cell(node.get("name")), output::full_cell(node.pointer(pointer)));
-    Some(Failure::new(Exit::Failed, format!("{name} failed to save a backup: {why}")))
+fn member_problem(node: &MemberBackups) -> Option<&str> {
+    node.member.problem.as_deref()
+}
+
+fn backup_failure(node: &MemberBackups) -> Option<&str> {
+    Some(&node.backups.as_ref()?.failure.as_ref()?.reason)
+}
+
+/// Returns a failure for the first node for which `reason` returns one.
+fn first_failure(
+    nodes: &[MemberBackups],
+    reason: fn(&MemberBackups) -> Option<&str>,
+) -> Option<Failure> {
+    nodes.iter().find_map(|node| {
+        let reason = with_marks(reason(node)?);
+        let name = output::cell(Some(&node.member.name.as_str().into()));
+        Some(Failure::new(Exit::Failed, format!("{name} failed to save a backup: {reason}")))
+    })
 }

@@ -1,13 +1,15 @@
 //! `api-token`: credentials for programs.
 
 use clap::Subcommand;
+use peat_gateway_api_types::query::OwnerQuery;
+use peat_gateway_api_types::{ApiTokenBody, ApiTokenRotation, ApiTokenView};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::json;
 
-use super::{Arguments, listing};
+use super::Arguments;
+use crate::fields::{columns, field};
 use crate::output::{self, Column};
-use crate::{Call, Exit, Failure, amount};
+use crate::{Exit, Failure, amount};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
@@ -48,47 +50,48 @@ pub enum Verb {
     },
 }
 
-const COLUMNS: &[Column] = &[
-    ("TOKEN", "/api_token_id"),
-    ("NAME", "/name"),
-    ("ROLE", "/role"),
-    ("FORMATION", "/app_id"),
-    ("NETWORKS", "/networks"),
-    ("EXPIRES", "/expires_at"),
-    ("LAST USED", "/last_used_at"),
-    ("CHANGED BY", "/changed_by"),
-];
+const COLUMNS: &[Column] = columns! { ApiTokenView:
+    ("TOKEN", api_token_id),
+    ("NAME", name),
+    ("ROLE", (grant).role),
+    ("FORMATION", (grant).app_id),
+    ("NETWORKS", networks),
+    ("EXPIRES", expires_at),
+    ("LAST USED", last_used_at),
+    ("CHANGED BY", (stamp).changed_by),
+};
 
 pub(crate) async fn run(
     Arguments { connection, org, verb }: Arguments<Verb>,
 ) -> Result<(), Failure> {
-    let session = connection.open(&Process)?;
-    let call = match verb {
+    let context = connection.connect(&Process)?;
+    let request = match verb {
         Verb::Create { name, role, formation, networks, valid_for } => {
-            Call::new(Method::POST, &["access", "tokens"]).body(json!({
-                "name": name, "role": role, "org_id": org, "app_id": formation,
-                "networks": networks, "valid_for_ms": valid_for,
-            }))
+            requests::create_api_token(&ApiTokenBody {
+                name,
+                role,
+                org_id: org,
+                app_id: formation,
+                networks: Some(networks),
+                valid_for_ms: valid_for,
+            })
         }
-        Verb::Rotate { id, overlap, valid_for } => {
-            Call::new(Method::POST, &["access", "tokens", &id, "rotate"])
-                .body(json!({ "overlap_ms": overlap, "valid_for_ms": valid_for }))
-        }
+        Verb::Rotate { id, overlap, valid_for } => requests::rotate_api_token(
+            id,
+            &ApiTokenRotation { overlap_ms: overlap, valid_for_ms: valid_for },
+        ),
         Verb::List => {
-            let tokens = session.client.list(listing("tokens", org.as_deref())).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &tokens))?);
+            let request = requests::list_api_tokens().query(&OwnerQuery { org_id: org });
+            return context.list(request, COLUMNS).await;
         }
-        Verb::Delete { id } => {
-            session.client.call(Call::new(Method::DELETE, &["access", "tokens", &id])).await?;
-            return Ok(());
-        }
+        Verb::Delete { id } => return context.execute(requests::delete_api_token(id)).await,
     };
-    let made = session.client.call(call).await?.body;
-    let text = match (session.format, made["secret"].as_str()) {
+    let token = context.client.send(request).await?.into_json();
+    let text = match (context.format, field!(ApiTokenView: secret).decode(&token).flatten()) {
         (output::Format::Table, Some(secret)) => format!("{secret}\n"),
-        (_, Some(_)) => output::json(&made),
+        (_, Some(_)) => output::json(&token),
         (_, None) => {
-            let id = output::full_cell(made.get("api_token_id"));
+            let id = field!(ApiTokenView: api_token_id).text(&token);
             let message = format!(
                 "the response with the secret was lost; to get a new secret, run: api-token rotate {id}"
             );

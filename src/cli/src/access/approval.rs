@@ -1,27 +1,29 @@
 //! `approval`: two-person approval of dangerous actions.
 
-use clap::Subcommand;
+use clap::{Subcommand, ValueEnum};
+use peat_gateway_api_types::{ActApprovalBody, ApprovalAct, ApprovalView, TwoPersonRule};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::json;
 
 use super::Arguments;
-use crate::output::{self, Column};
-use crate::{Call, Failure, required_formation, required_org};
+use crate::fields::columns;
+use crate::input::{invalid, one_of};
+use crate::output::Column;
+use crate::{Failure, required_formation, required_org};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
     /// Show, enable or disable the two-person rule for dangerous actions
     Rule {
         /// New state of the rule. Disabling it requires a second person's approval
-        #[arg(value_parser = ["on", "off"])]
-        state: Option<String>,
+        #[arg(value_parser = one_of([("on", true), ("off", false)]))]
+        state: Option<bool>,
     },
     /// Request a second person's approval; once approved, perform the action yourself
     Request {
         /// Action to request approval for
-        #[arg(value_parser = ["delete-organization", "export-credentials", "eject-node", "lift-rule"])]
-        act: String,
+        #[arg(value_enum)]
+        act: Action,
         /// Formation to export credentials from, or to eject a device from
         #[arg(long)]
         formation: Option<String>,
@@ -46,56 +48,67 @@ pub enum Verb {
     },
 }
 
-const COLUMNS: &[Column] = &[
-    ("APPROVAL", "/approval_id"),
-    ("ACTION", "/description"),
-    ("REASON", "/reason"),
-    ("REQUESTED BY", "/requested_by"),
-    ("APPROVED BY", "/approved_by"),
-    ("EXPIRES", "/expires_at"),
-];
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum Action {
+    DeleteOrganization,
+    ExportCredentials,
+    EjectNode,
+    LiftRule,
+}
+
+impl Action {
+    /// Returns the action together with what it applies to.
+    fn with_target(
+        self,
+        formation: Option<&str>,
+        node: Option<String>,
+    ) -> Result<ApprovalAct, Failure> {
+        let app_id = || required_formation(formation).map(str::to_owned);
+        match (self, node) {
+            (Self::DeleteOrganization, None) => Ok(ApprovalAct::DeleteOrganization),
+            (Self::ExportCredentials, None) => {
+                Ok(ApprovalAct::ExportCredentials { app_id: app_id()? })
+            }
+            (Self::EjectNode, Some(node_id)) => {
+                Ok(ApprovalAct::EjectNode { app_id: app_id()?, node_id })
+            }
+            (Self::LiftRule, None) => Ok(ApprovalAct::LiftRule),
+            _ => Err(invalid("--node applies only to eject-node")),
+        }
+    }
+}
+
+const RULE_COLUMNS: &[Column] = columns! { TwoPersonRule: ("TWO-PERSON RULE", enabled) };
+
+const COLUMNS: &[Column] = columns! { ApprovalView:
+    ("APPROVAL", approval_id),
+    ("ACTION", description),
+    ("REASON", reason),
+    ("REQUESTED BY", requested_by),
+    ("APPROVED BY", approved_by),
+    ("EXPIRES", expires_at),
+};
 
 pub(crate) async fn run(
     Arguments { connection, org, verb }: Arguments<Verb>,
 ) -> Result<(), Failure> {
-    let session = connection.open(&Process)?;
+    let context = connection.connect(&Process)?;
     let org = required_org(org.as_deref())?;
-    let text = match verb {
+    match verb {
         Verb::Rule { state } => {
-            let path = ["orgs", org, "two-person-rule"];
-            let call = match state {
-                Some(state) => {
-                    Call::new(Method::PUT, &path).body(json!({ "enabled": state == "on" }))
-                }
-                None => Call::get(&path),
+            let request = match state {
+                Some(enabled) => requests::set_two_person_rule(org, &TwoPersonRule { enabled }),
+                None => requests::get_two_person_rule(org),
             };
-            session
-                .record(&[("TWO-PERSON RULE", "/enabled")], &session.client.call(call).await?.body)
+            context.show(request, RULE_COLUMNS).await
         }
         Verb::Request { act, formation, node, reason } => {
-            let mut body = json!({ "act": { "kind": act.replace('-', "_") }, "reason": reason });
-            if matches!(act.as_str(), "export-credentials" | "eject-node") {
-                body["act"]["app_id"] = required_formation(formation.as_deref())?.into();
-            }
-            if let Some(node) = node {
-                body["act"]["node_id"] = node.into();
-            }
-            let call = Call::new(Method::POST, &["orgs", org, "approvals"]).body(body);
-            session.record(COLUMNS, &session.client.call(call).await?.body)
+            let body =
+                ActApprovalBody { act: act.with_target(formation.as_deref(), node)?, reason };
+            context.show(requests::request_approval(org, &body), COLUMNS).await
         }
-        Verb::List => session
-            .rows(COLUMNS, &session.client.page(Call::get(&["orgs", org, "approvals"])).await?.0),
-        Verb::Approve { id } => {
-            let call = Call::new(Method::POST, &["orgs", org, "approvals", &id, "approve"]);
-            session.record(COLUMNS, &session.client.call(call).await?.body)
-        }
-        Verb::Deny { id } => {
-            session
-                .client
-                .call(Call::new(Method::DELETE, &["orgs", org, "approvals", &id]))
-                .await?;
-            String::new()
-        }
-    };
-    Ok(output::write(&text)?)
+        Verb::List => context.list(requests::list_approvals(org), COLUMNS).await,
+        Verb::Approve { id } => context.show(requests::approve_act(org, id), COLUMNS).await,
+        Verb::Deny { id } => context.execute(requests::delete_approval(org, id)).await,
+    }
 }

@@ -7,7 +7,7 @@ pub(super) mod session;
 
 use clap::{Args, Subcommand};
 
-use super::{Call, Connection};
+use super::Connection;
 
 /// Arguments shared by the access control commands, generic over their subcommands.
 #[derive(Args, Debug)]
@@ -19,13 +19,4 @@ pub struct Arguments<Verb: Subcommand> {
     org: Option<String>,
     #[command(subcommand)]
     verb: Verb,
-}
-
-/// Returns the call that lists `/access/<what>` for one organization or for all of them.
-fn listing(what: &str, org: Option<&str>) -> Call {
-    let call = Call::get(&["access", what]);
-    match org {
-        Some(org) => call.query("org_id", org),
-        None => call,
-    }
 }

@@ -1,13 +1,18 @@
 //! `role`: permissions of users and groups.
 
 use clap::Subcommand;
+use peat_gateway_api_types::query::OwnerQuery;
+use peat_gateway_api_types::{
+    AccessQuestion, AccessRoleView, AccessVerdict, BindingBody, BindingSubject, BindingView,
+    SubjectKind,
+};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::json;
 
-use super::{Arguments, listing};
-use crate::output::{self, Column};
-use crate::{Call, Exit, Failure};
+use super::Arguments;
+use crate::fields::{columns, field};
+use crate::output::Column;
+use crate::{Exit, Failure};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
@@ -58,67 +63,69 @@ pub enum Verb {
     },
 }
 
-const ROLES: &[Column] = &[("ROLE", "/role"), ("SCOPE", "/scope"), ("DESCRIPTION", "/description")];
+const ROLES: &[Column] = columns! { AccessRoleView:
+    ("ROLE", role),
+    ("SCOPE", scope),
+    ("DESCRIPTION", description),
+};
 
-const BINDINGS: &[Column] = &[
-    ("BINDING", "/binding_id"),
-    ("KIND", "/subject/kind"),
-    ("NAME", "/subject/name"),
-    ("PROVIDER", "/subject/provider"),
-    ("ROLE", "/role"),
-    ("ORG", "/org_id"),
-    ("FORMATION", "/app_id"),
-    ("CHANGED BY", "/changed_by"),
-];
+const BINDINGS: &[Column] = columns! { BindingView:
+    ("BINDING", binding_id),
+    ("KIND", subject.kind),
+    ("NAME", subject.name),
+    ("PROVIDER", subject.provider),
+    ("ROLE", (grant).role),
+    ("ORG", (grant).org_id),
+    ("FORMATION", (grant).app_id),
+    ("CHANGED BY", (stamp).changed_by),
+};
+
+const PERMISSIONS: &[Column] = columns! { BindingView: ("PERMISSIONS", (grant).permissions) };
+
+const VERDICT: &[Column] = columns! { AccessVerdict: ("ALLOWED", allowed), ("REASON", reason) };
 
 pub(crate) async fn run(
     Arguments { connection, org, verb }: Arguments<Verb>,
 ) -> Result<(), Failure> {
-    let session = connection.open(&Process)?;
-    let text = match verb {
-        Verb::List => session.rows(ROLES, &session.client.page(listing("roles", None)).await?.0),
+    let context = connection.connect(&Process)?;
+    match verb {
+        Verb::List => context.list(requests::list_roles(), ROLES).await,
         Verb::Bindings => {
-            session.rows(BINDINGS, &session.client.list(listing("bindings", org.as_deref())).await?)
+            context
+                .list(requests::list_bindings().query(&OwnerQuery { org_id: org }), BINDINGS)
+                .await
         }
         Verb::Grant { role, name, provider, group, formation, dry_run } => {
-            let kind = if group { "group" } else { "person" };
-            let body = json!({
-                "subject": { "kind": kind, "provider": provider, "name": name },
-                "role": role, "org_id": org, "app_id": formation, "dry_run": dry_run,
-            });
-            let made = session
-                .client
-                .call(Call::new(Method::POST, &["access", "bindings"]).body(body))
-                .await?;
-            session.record(&[BINDINGS, &[("PERMISSIONS", "/permissions")]].concat(), &made.body)
+            let kind = if group { SubjectKind::Group } else { SubjectKind::Person };
+            let body = BindingBody {
+                subject: BindingSubject { kind, provider, name },
+                role,
+                org_id: org,
+                app_id: formation,
+                dry_run: Some(dry_run),
+            };
+            context.show(requests::create_binding(&body), &[BINDINGS, PERMISSIONS].concat()).await
         }
-        Verb::Revoke { binding } => {
-            session
-                .client
-                .call(Call::new(Method::DELETE, &["access", "bindings", &binding]))
-                .await?;
-            String::new()
-        }
+        Verb::Revoke { binding } => context.execute(requests::delete_binding(binding)).await,
         Verb::Try { name, permission, provider, groups, formation } => {
-            let body = json!({
-                "provider": provider, "name": name, "groups": groups,
-                "permission": permission, "org_id": org, "app_id": formation,
-            });
-            let verdict = session
-                .client
-                .call(Call::new(Method::POST, &["access", "check"]).body(body))
-                .await?
-                .body;
-            if verdict["allowed"] != true {
-                let [reason, roles] =
-                    ["reason", "roles"].map(|name| output::full_cell(verdict.get(name)));
+            let body = AccessQuestion {
+                provider,
+                name,
+                groups,
+                permission,
+                org_id: org,
+                app_id: formation,
+            };
+            let verdict = context.client.send(requests::check_access(&body)).await?;
+            if !verdict.decode()?.allowed {
+                let reason = field!(AccessVerdict: reason).text(verdict.json());
+                let roles = field!(AccessVerdict: roles).text(verdict.json());
                 return Err(Failure::new(
                     Exit::Failed,
                     format!("{reason}; roles with this permission: {roles}"),
                 ));
             }
-            session.record(&[("ALLOWED", "/allowed"), ("REASON", "/reason")], &verdict)
+            context.print_record(VERDICT, verdict.json())
         }
-    };
-    Ok(output::write(&text)?)
+    }
 }

@@ -1,12 +1,15 @@
 //! `session`: sign-in sessions.
 
 use clap::Subcommand;
+use peat_gateway_api_types::query::{MineQuery, OwnerQuery};
+use peat_gateway_api_types::{HeldGrantView, OpenSessionView, SessionView};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
 
-use super::{Arguments, listing};
-use crate::output::{self, Column};
-use crate::{Call, Failure};
+use super::Arguments;
+use crate::Failure;
+use crate::fields::{columns, field};
+use crate::output::{self, Column, Format};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
@@ -25,45 +28,47 @@ pub enum Verb {
     },
 }
 
-const HOLDER: &[Column] = &[
-    ("NAME", "/principal"),
-    ("METHOD", "/method"),
-    ("GROUPS", "/groups"),
-    ("EXPIRES", "/expires_at"),
-];
+const HOLDER: &[Column] = columns! { SessionView:
+    ("NAME", (holder).principal),
+    ("METHOD", (holder).method),
+    ("GROUPS", (holder).groups),
+    ("EXPIRES", expires_at),
+};
 
-const GRANTS: &[Column] = &[("ROLE", "/role"), ("ORG", "/org_id"), ("FORMATION", "/app_id")];
+const GRANTS: &[Column] = columns! { HeldGrantView:
+    ("ROLE", (grant).role),
+    ("ORG", (grant).org_id),
+    ("FORMATION", (grant).app_id),
+};
 
-const SESSIONS: &[Column] = &[
-    ("SESSION", "/session_id"),
-    ("NAME", "/principal"),
-    ("METHOD", "/method"),
-    ("SOURCE", "/source"),
-    ("LAST USED", "/last_used_at"),
-];
+const SESSIONS: &[Column] = columns! { OpenSessionView:
+    ("SESSION", session_id),
+    ("NAME", (holder).principal),
+    ("METHOD", (holder).method),
+    ("SOURCE", source),
+    ("LAST USED", last_used_at),
+};
 
 pub(crate) async fn run(
     Arguments { connection, org, verb }: Arguments<Verb>,
 ) -> Result<(), Failure> {
-    let session = connection.open(&Process)?;
-    let text = match verb {
+    let context = connection.connect(&Process)?;
+    match verb {
         Verb::Show => {
-            let own = session.client.call(Call::get(&["session"])).await?.body;
-            match (session.format, own["grants"].as_array()) {
-                (output::Format::Table, Some(grants)) => {
-                    format!("{}\n{}", session.record(HOLDER, &own), session.rows(GRANTS, grants))
-                }
-                _ => output::json(&own),
+            let session = context.client.send(requests::get_session()).await?.into_json();
+            let mut text = context.record(HOLDER, &session);
+            if context.format == Format::Table {
+                text.push('\n');
+                text.push_str(&context.rows(GRANTS, field!(SessionView: grants).items(&session)));
             }
+            Ok(output::write(&text)?)
         }
-        Verb::List { mine } => session.rows(
-            SESSIONS,
-            &session.client.list(listing("sessions", org.as_deref()).query("mine", mine)).await?,
-        ),
-        Verb::End { id } => {
-            session.client.call(Call::new(Method::DELETE, &["access", "sessions", &id])).await?;
-            String::new()
+        Verb::List { mine } => {
+            let request = requests::list_sessions()
+                .query(&OwnerQuery { org_id: org })
+                .query(&MineQuery { mine: Some(mine) });
+            context.list(request, SESSIONS).await
         }
-    };
-    Ok(output::write(&text)?)
+        Verb::End { id } => context.execute(requests::end_session(id)).await,
+    }
 }

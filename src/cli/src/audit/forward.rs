@@ -1,14 +1,15 @@
 //! `audit forward`: forwards an audit chain to an external destination.
 
 use clap::Subcommand;
+use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
 
-use super::of_chain;
-use crate::connection::Session;
-use crate::output::{self, Column};
+use crate::fields::columns;
+use crate::input::invalid;
+use crate::output::Column;
 use crate::sink::destination::Destination;
-use crate::{Exit, Failure};
+use crate::{Context, Exit, Failure};
 
 /// Sink options that apply only to documents.
 const FOR_DOCUMENTS: [&str; 8] = [
@@ -42,14 +43,14 @@ pub(super) enum Verb {
     Delete,
 }
 
-const COLUMNS: &[Column] = &[
-    ("DESTINATION", "/forwarding/sink_type"),
-    ("CHECKPOINTS ONLY", "/forwarding/checkpoints_only"),
-    ("ALL CHAINS", "/forwarding/all_chains"),
-    ("FORWARDED THROUGH", "/forwarding/forwarded_through"),
-    ("FAILURE", "/forwarding/failure"),
-    ("NEW SIGNING SECRET", "/signing_secret"),
-];
+const COLUMNS: &[Column] = columns! { ForwardingAnswer:
+    ("DESTINATION", forwarding?.sink_type),
+    ("CHECKPOINTS ONLY", forwarding?.checkpoints_only),
+    ("ALL CHAINS", forwarding?.all_chains),
+    ("FORWARDED THROUGH", forwarding?.forwarded_through),
+    ("FAILURE", forwarding?.failure),
+    ("NEW SIGNING SECRET", signing_secret),
+};
 
 fn hide_if_for_documents(option: clap::Arg) -> clap::Arg {
     let is_hidden = FOR_DOCUMENTS.contains(&option.get_id().as_str());
@@ -57,25 +58,40 @@ fn hide_if_for_documents(option: clap::Arg) -> clap::Arg {
 }
 
 impl Verb {
-    pub(super) async fn run(self, session: &Session, org: Option<&str>) -> Result<(), Failure> {
-        let call = |method| of_chain(method, org, &["forwarding"]);
-        let call = match self {
+    pub(super) async fn run(self, context: &Context, org: Option<&str>) -> Result<(), Failure> {
+        let request = match self {
             Verb::Set { destination, checkpoints_only, all_chains } => {
-                let mut body = destination.body(None, &Process)?;
-                if ["filter", "order", "attempts_max"].iter().any(|field| body.get(field).is_some())
-                {
+                if destination.affects_delivery() {
                     let text = "a chain is forwarded in full and in order; omit filters, --order and --attempts-max";
                     return Err(Failure::new(Exit::Usage, text));
                 }
-                body["checkpoints_only"] = checkpoints_only.into();
-                body["all_chains"] = all_chains.into();
-                call(Method::PUT).body(body)
+                let sink = destination.body(&Process)?;
+                if sink.name.is_some() || sink.unwrap_value.is_some() {
+                    return Err(invalid("--name and --unwrap-value apply only to sinks"));
+                }
+                let body = ForwardingBody {
+                    sink_type: sink.sink_type,
+                    credentials: sink.credentials,
+                    checkpoints_only,
+                    all_chains,
+                };
+                match org {
+                    Some(org) => requests::set_audit_forwarding(org, &body),
+                    None => requests::set_cluster_audit_forwarding(&body),
+                }
             }
-            Verb::Show => call(Method::GET),
+            Verb::Show => org.map_or_else(
+                requests::get_cluster_audit_forwarding,
+                requests::get_audit_forwarding,
+            ),
             Verb::Delete => {
-                return Ok(session.client.call(call(Method::DELETE)).await.map(drop)?);
+                let request = org.map_or_else(
+                    requests::end_cluster_audit_forwarding,
+                    requests::end_audit_forwarding,
+                );
+                return context.execute(request).await;
             }
         };
-        Ok(output::write(&session.record(COLUMNS, &session.client.call(call).await?.body))?)
+        context.show(request, COLUMNS).await
     }
 }

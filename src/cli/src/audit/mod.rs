@@ -5,12 +5,14 @@ mod offline;
 mod search;
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::{ChainStatusView, DeviceAdmission, ReportView};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
 
 use self::search::{Count, ENTRY_COLUMNS, Export, List, prepare_for_table};
+use super::fields::{columns, field};
 use super::output::Column;
-use super::{Call, Connection, Exit, Failure, of_formation, output, required_org};
+use super::{Connection, Context, Exit, Failure, required_org};
 
 /// Arguments of `audit`.
 #[derive(Args, Debug)]
@@ -58,29 +60,29 @@ enum Verb {
     Forward(forward::Verb),
 }
 
-const REPORT_COLUMNS: &[Column] = &[
-    ("INTACT", "/intact"),
-    ("ENTRIES", "/entries"),
-    ("HEAD", "/head"),
-    ("BROKEN AT", "/broken_at"),
-    ("ERROR", "/fault"),
-];
-const STATUS_COLUMNS: &[Column] = &[
-    ("FIRST", "/first"),
-    ("LAST", "/last"),
-    ("HEAD", "/head"),
-    ("SIGNED THROUGH", "/signed_through"),
-    ("SIGNED AT", "/signed_at"),
-    ("KEY", "/public_key"),
-];
-const ADMISSION_COLUMNS: &[Column] = &[
-    ("DEVICE", "/node_id"),
-    ("AUTHORIZED BY", "/admitted_by"),
-    ("TIME", "/admitted_at"),
-    ("ADMITTED BY", "/grounds"),
-    ("KEY", "/public_key"),
-    ("ENTRY", "/entry/number"),
-];
+const REPORT_COLUMNS: &[Column] = columns! { ReportView:
+    ("INTACT", intact),
+    ("ENTRIES", entries),
+    ("HEAD", head),
+    ("BROKEN AT", broken_at),
+    ("ERROR", fault),
+};
+const STATUS_COLUMNS: &[Column] = columns! { ChainStatusView:
+    ("FIRST", first),
+    ("LAST", last),
+    ("HEAD", head),
+    ("SIGNED THROUGH", signed_through),
+    ("SIGNED AT", signed_at),
+    ("KEY", public_key),
+};
+const ADMISSION_COLUMNS: &[Column] = columns! { DeviceAdmission:
+    ("DEVICE", node_id),
+    ("AUTHORIZED BY", admitted_by),
+    ("TIME", admitted_at),
+    ("ADMITTED BY", grounds),
+    ("KEY", public_key),
+    ("ENTRY", entry.number),
+};
 
 /// Runs the subcommand.
 ///
@@ -93,39 +95,48 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     {
         return files.verify(org, arguments.connection.format());
     }
-    let session = arguments.connection.open(&Process)?;
-    let get = |rest: &[&str]| of_chain(Method::GET, org, rest);
-    let (call, columns) = match arguments.verb {
-        Verb::List(list) => return list.run(&session, org, &[]).await,
+    let context = arguments.connection.connect(&Process)?;
+    let request = match arguments.verb {
+        Verb::List(list) => {
+            let request = org.map_or_else(requests::get_cluster_audit, requests::get_audit);
+            return list.run(&context, org, request).await;
+        }
         Verb::RefusedDevices(list) => {
-            return list.run(&session, Some(required_org(org)?), &["refused-devices"]).await;
+            return list
+                .run(&context, org, requests::get_refused_devices(required_org(org)?))
+                .await;
         }
-        Verb::Count(count) => return count.run(&session, org).await,
-        Verb::Export(export) => return export.run(&session, org).await,
-        Verb::Forward(verb) => return verb.run(&session, org).await,
-        Verb::Show { number } => (get(&["entries", &number.to_string()]), ENTRY_COLUMNS),
+        Verb::Count(count) => return count.run(&context, org).await,
+        Verb::Export(export) => return export.run(&context, org).await,
+        Verb::Forward(verb) => return verb.run(&context, org).await,
         Verb::Device { node, formation } => {
-            let path =
-                of_formation(required_org(org)?, &formation, &["certificates", &node, "admission"]);
-            (Call::get(&path), ADMISSION_COLUMNS)
+            let request = requests::get_admission(required_org(org)?, formation, node);
+            return context.show(request, ADMISSION_COLUMNS).await;
         }
-        Verb::Status => (get(&["status"]), STATUS_COLUMNS),
-        Verb::Checkpoint => (of_chain(Method::POST, org, &["checkpoints"]), ENTRY_COLUMNS),
-        Verb::Verify(_) => (get(&["verify"]), REPORT_COLUMNS),
+        Verb::Status => {
+            let request =
+                org.map_or_else(requests::get_cluster_audit_status, requests::get_audit_status);
+            return context.show(request, STATUS_COLUMNS).await;
+        }
+        Verb::Verify(_) => return verify(&context, org).await,
+        Verb::Show { number } => match org {
+            Some(org) => requests::get_audit_entry(org, number),
+            None => requests::get_cluster_audit_entry(number),
+        },
+        Verb::Checkpoint => org.map_or_else(requests::sign_cluster_audit, requests::sign_audit),
     };
-    let answer = prepare_for_table(session.format, session.client.call(call).await?.body);
-    output::write(&session.record(columns, &answer))?;
-    if columns == REPORT_COLUMNS && answer["intact"] != true {
-        return Err(Failure::new(
-            Exit::Failed,
-            format!("the audit chain of {} is broken", org.unwrap_or("the cluster")),
-        ));
-    }
-    Ok(())
+    let entry = context.client.send(request).await?.into_json();
+    context.print_record(ENTRY_COLUMNS, &prepare_for_table(context.format, entry))
 }
 
-/// Returns a request for a path under an organization's chain, or under the cluster's.
-fn of_chain(method: Method, org: Option<&str>, rest: &[&str]) -> Call {
-    let owner = org.map_or_else(|| vec!["cluster"], |org| vec!["orgs", org]);
-    Call::new(method, &[owner.as_slice(), &["audit"], rest].concat())
+/// Has the gateway verify an organization's chain, or the cluster's.
+async fn verify(context: &Context, org: Option<&str>) -> Result<(), Failure> {
+    let request = org.map_or_else(requests::verify_cluster_audit, requests::verify_audit);
+    let report = context.client.send(request).await?.into_json();
+    context.print_record(REPORT_COLUMNS, &report)?;
+    if field!(ReportView: intact).decode(&report) != Some(true) {
+        let owner = org.unwrap_or("the cluster");
+        return Err(Failure::new(Exit::Failed, format!("the audit chain of {owner} is broken")));
+    }
+    Ok(())
 }

@@ -3,37 +3,38 @@
 use std::io::{self, Write as _};
 
 use clap::Args;
-use peat_gateway_api_types::audit::entry::{AuditDetailView, summary};
-use reqwest::Method;
-use serde::{Deserialize, Serialize};
+use clap::builder::TypedValueParser;
+use peat_gateway_api_types::audit::entry::{AuditEntryView, summary};
+use peat_gateway_api_types::audit::export::ExportFormat;
+use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
+use peat_gateway_client::{Request, requests};
 use serde_json::{Value, json};
 
-use super::of_chain;
-use crate::connection::Session;
-use crate::newest::newest;
-use crate::output::{self, Column, Format};
-use crate::{Call, Failure, amount, required_org};
+use crate::fields::{columns, field};
+use crate::input::one_of;
+use crate::newest::Pages;
+use crate::output::{Column, Format};
+use crate::{Context, Failure, amount, required_org};
 
 /// The columns for a single entry. A list shows the first [`LISTED_COLUMNS`].
-pub(super) const ENTRY_COLUMNS: &[Column] = &[
-    ("NUMBER", "/number"),
-    ("TIME", "/timestamp_ms"),
-    ("ACTOR", "/actor/principal"),
-    ("SOURCE", "/actor/source"),
-    ("ACTION", "/action"),
-    ("TARGET", "/target"),
-    ("RESULT", "/result"),
-    ("COUNT", "/count"),
-    ("METHOD", "/actor/method"),
-    ("DETAILS", "/details"),
-    ("REQUEST", "/actor/request_id"),
-    ("PREVIOUS", "/previous"),
-    ("HASH", "/hash"),
-];
+pub(super) const ENTRY_COLUMNS: &[Column] = columns! { AuditEntryView:
+    ("NUMBER", number),
+    ("TIME", timestamp_ms),
+    ("ACTOR", actor.principal),
+    ("SOURCE", actor.source),
+    ("ACTION", action),
+    ("TARGET", target),
+    ("RESULT", result),
+    ("COUNT", count),
+    ("METHOD", actor.method),
+    ("DETAILS", details),
+    ("REQUEST", actor.request_id),
+    ("PREVIOUS", previous),
+    ("HASH", hash),
+};
 const LISTED_COLUMNS: usize = 10;
 
-// Each field is the API's query parameter of the same name.
-#[derive(Args, Debug, Serialize)]
+#[derive(Args, Debug)]
 struct Conditions {
     /// Only entries for this formation and its certificates, tokens and documents
     #[arg(long = "formation", value_name = "APP")]
@@ -87,59 +88,81 @@ pub(super) struct Export {
     #[command(flatten)]
     conditions: Box<Conditions>,
     /// Export format: `jsonl` can be verified; `csv` is for spreadsheets
-    #[arg(long, value_parser = ["jsonl", "csv"], default_value = "jsonl", ignore_case = true)]
-    format: String,
+    #[arg(long, value_parser = export_format(), default_value = "jsonl", ignore_case = true)]
+    format: ExportFormat,
+}
+
+fn export_format() -> impl TypedValueParser<Value = ExportFormat> {
+    one_of([("jsonl", ExportFormat::Jsonl), ("csv", ExportFormat::Csv)])
 }
 
 impl Conditions {
-    fn call(&self, org: Option<&str>, path: &[&str]) -> Result<Call, Failure> {
+    fn query(self, org: Option<&str>) -> Result<AuditSearchQuery, Failure> {
         if self.app_id.is_some() {
             required_org(org)?;
         }
-        let mut call = of_chain(Method::GET, org, path);
-        for (name, value) in json!(self).as_object().into_iter().flatten() {
-            call = call.query_if(name, value.as_str()).query_if(name, value.as_u64());
-        }
-        Ok(call)
+        Ok(AuditSearchQuery {
+            app_id: self.app_id,
+            actor: self.actor,
+            action: self.action,
+            target: self.target,
+            result: self.result,
+            request_id: self.request_id,
+            text: self.text,
+            from: self.from,
+            until: self.until,
+            after: self.after,
+            before: None,
+        })
     }
 }
 
 impl List {
     pub(super) async fn run(
         self,
-        session: &Session,
+        context: &Context,
         org: Option<&str>,
-        path: &[&str],
+        list: Request<Vec<AuditEntryView>>,
     ) -> Result<(), Failure> {
-        let entries =
-            newest(&session.client, self.conditions.call(org, path)?, "before", self.lines).await?;
-        let entries: Vec<_> =
-            entries.into_iter().map(|entry| prepare_for_table(session.format, entry)).collect();
-        Ok(output::write(&session.rows(&ENTRY_COLUMNS[..LISTED_COLUMNS], &entries))?)
+        let search = self.conditions.query(org)?;
+        let page = |limit, before| {
+            list.clone()
+                .query(&AuditSearchQuery { before, ..search.clone() })
+                .query(&AuditLimitQuery { limit })
+        };
+        let pages =
+            Pages::fetch(&context.client, self.lines, field!(AuditSearchQuery: before), page)
+                .await?;
+        let entries: Vec<_> = pages
+            .into_rows()
+            .into_iter()
+            .map(|entry| prepare_for_table(context.format, entry))
+            .collect();
+        context.print_rows(&ENTRY_COLUMNS[..LISTED_COLUMNS], &entries)
     }
 }
 
 impl Count {
-    pub(super) async fn run(self, session: &Session, org: Option<&str>) -> Result<(), Failure> {
-        let (mut count, mut before) = (0, None::<u64>);
+    pub(super) async fn run(self, context: &Context, org: Option<&str>) -> Result<(), Failure> {
+        let (mut count, mut search) = (0, self.conditions.query(org)?);
         loop {
-            let call = self.conditions.call(org, &["count"])?.query_if("before", before);
-            let part = session.client.call(call).await?.body;
-            count += part["count"].as_u64().unwrap_or_default();
-            before = part["before"].as_u64();
-            if before.is_none() {
-                let total = json!({ "count": count });
-                return Ok(output::write(&session.record(&[("COUNT", "/count")], &total))?);
+            let request = org.map_or_else(requests::count_cluster_audit, requests::count_audit);
+            let part = context.client.call(request.query(&search)).await?;
+            count += part.count;
+            search.before = part.before;
+            if search.before.is_none() {
+                return context.print_record(&[("COUNT", "/count")], &json!({ "count": count }));
             }
         }
     }
 }
 
 impl Export {
-    pub(super) async fn run(self, session: &Session, org: Option<&str>) -> Result<(), Failure> {
-        let call =
-            self.conditions.call(org, &["export"])?.query("format", self.format.to_lowercase());
-        let mut export = session.client.stream(call).await?;
+    pub(super) async fn run(self, context: &Context, org: Option<&str>) -> Result<(), Failure> {
+        let request = (org.map_or_else(requests::export_cluster_audit, requests::export_audit))
+            .query(&self.conditions.query(org)?)
+            .query(&AuditFormatQuery { format: Some(self.format) });
+        let mut export = context.client.stream(request).await?;
         while let Some(chunk) = export.chunk().await? {
             match io::stdout().write_all(&chunk) {
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
@@ -153,11 +176,13 @@ impl Export {
 /// Prepares an entry for table output: joins its details into one line, and labels a snapshot download as such.
 pub(super) fn prepare_for_table(format: Format, mut entry: Value) -> Value {
     if format == Format::Table {
-        if entry["action"] == "refused" && entry["result"] == "done" {
-            entry["action"] = "save_snapshot".into();
+        let (action, details) = (field!(AuditEntryView: action), field!(AuditEntryView: details));
+        if action.json(&entry) == "refused" && field!(AuditEntryView: result).json(&entry) == "done"
+        {
+            entry[action.name()] = "save_snapshot".into();
         }
-        if let Ok(details) = Vec::<AuditDetailView>::deserialize(&entry["details"]) {
-            entry["details"] = summary(&details).into();
+        if let Some(decoded) = details.decode(&entry).flatten() {
+            entry[details.name()] = summary(&decoded).into();
         }
     }
     entry

@@ -12,14 +12,15 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::{StatusCode, Uri};
+use peat_gateway_api_types::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
+use peat_gateway_client::{Client, requests};
 use peat_gateway_config::{Environment, Process};
-use peat_gateway_identity::oidc::check_url;
-use serde_json::{Value, json};
+use peat_gateway_identity::oidc::parse_secure_url;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use super::{post, print_instruction, text};
-use crate::{Client, Exit, Failure};
+use super::print_instruction;
+use crate::{Exit, Failure};
 
 /// Time that the user has to sign in. The gateway doesn't accept a ticket for longer than this.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(600);
@@ -29,11 +30,12 @@ pub(super) async fn sign_in(
     client: &Client,
     provider: &str,
     opens_browser: bool,
-) -> Result<Value, Failure> {
+) -> Result<Redeemed, Failure> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let begun =
-        post(client, "login", provider, json!({"port": listener.local_addr()?.port()})).await?;
-    let url = check_url(text(&begun, "url"))
+    let body = TerminalBody { port: listener.local_addr()?.port() };
+    let TerminalSignIn { url, state, ticket } =
+        client.call(requests::begin_terminal_sign_in(provider, &body)).await?;
+    let url = parse_secure_url(&url)
         .map_err(|why| Failure::new(Exit::Failed, format!("the provider's URL {why}")))?;
     print_instruction(&format!("Sign in at {url}"));
     if opens_browser && open(url.as_str()).is_err() {
@@ -41,13 +43,12 @@ pub(super) async fn sign_in(
             "Could not start a browser. Open that URL on this machine, or use --device-code.",
         );
     }
-    let (answers, mut answered) = mpsc::channel(1);
-    let state = text(&begun, "state").to_owned();
+    let (sender, mut receiver) = mpsc::channel(1);
     let router = Router::new().fallback(move |uri: Uri, form: String| async move {
-        let answer = uri.query().map_or(form, str::to_owned);
+        let response = uri.query().map_or(form, str::to_owned);
         // Browsers also request favicons, and any web page can send requests to this port.
-        let is_ours = form_urlencoded::parse(answer.as_bytes()).any(|(_, value)| value == state);
-        match is_ours && answers.try_send(answer).is_ok() {
+        let is_ours = form_urlencoded::parse(response.as_bytes()).any(|(_, value)| value == state);
+        match is_ours && sender.try_send(response).is_ok() {
             true => (StatusCode::OK, "Close this page and go back to the terminal."),
             false => {
                 (StatusCode::NOT_FOUND, "This is not the sign-in that the terminal is waiting for.")
@@ -55,14 +56,14 @@ pub(super) async fn sign_in(
         }
     });
     tokio::spawn(async move { axum::serve(listener, router).await });
-    let Ok(Some(answer)) = tokio::time::timeout(SIGN_IN_TIMEOUT, answered.recv()).await else {
+    let Ok(Some(response)) = tokio::time::timeout(SIGN_IN_TIMEOUT, receiver.recv()).await else {
         return Err(Failure::new(
             Exit::Forbidden,
             "sign-in timed out after ten minutes; try again",
         ));
     };
-    Ok(post(client, "token", provider, json!({"ticket": begun["ticket"], "answer": answer}))
-        .await?)
+    let body = RedeemBody { ticket: Some(ticket), answer: Some(response), device_code: None };
+    Ok(client.call(requests::redeem_sign_in(provider, &body)).await?)
 }
 
 fn open(url: &str) -> std::io::Result<()> {

@@ -7,16 +7,16 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use peat_gateway_identity::DeviceCode;
-use reqwest::Method;
-use serde_json::{Value, json};
-
 use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::query::SignInMethodsQuery;
+use peat_gateway_api_types::{ProviderKind, RedeemBody, Redeemed, SignOutBody};
+use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_config::{Environment, Process};
+use serde_json::json;
 pub(super) use stored::StoredSessions;
 
-use super::output::{self, Column};
-use super::{Call, CallError, Client, Connection, Exit, Failure};
+use super::output::Column;
+use super::{Connection, Exit, Failure, exit_of};
 
 /// Added to the polling interval when the provider returns `slow_down` (RFC 8628 §3.5).
 const SLOW_DOWN: Duration = Duration::from_secs(5);
@@ -55,8 +55,8 @@ pub struct LogoutArguments {
 
 /// Signs in, and stores the session.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
-    let client = session.client.clone().with_token(None);
+    let context = arguments.connection.connect(&Process)?;
+    let client = context.client.clone().with_token(None);
     // Fail before the user signs in if there is nowhere to store the session.
     StoredSessions::read(&Process).file()?;
     let provider = match (arguments.org, arguments.provider) {
@@ -64,35 +64,38 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         (_, Some(name)) => name,
         (org, None) => only_provider(&client, org.as_deref()).await?,
     };
-    let opened = match arguments.device_code {
+    let redeemed = match arguments.device_code {
         true => with_device_code(&client, &provider).await?,
         false => browser::sign_in(&client, &provider, !arguments.no_browser).await?,
     };
-    StoredSessions::read(&Process).insert(client.urls(), text(&opened, "token"))?;
+    let Redeemed::SignedIn { token, name, expires_at } = redeemed else {
+        return Err(Failure::new(Exit::Failed, "the gateway's response has no session"));
+    };
+    StoredSessions::read(&Process).insert(client.urls(), &token)?;
     if let Some(name) = Process.variables().keys().find(|name| name.starts_with("PEAT_ADMIN_TOKEN"))
     {
         print_instruction(&format!("Commands use this session only while {name} is not set."));
     }
-    let shown =
-        json!({"name": opened["name"], "provider": provider, "expires_at": opened["expires_at"]});
-    Ok(output::write(&session.record(COLUMNS, &shown))?)
+    context.print_record(
+        COLUMNS,
+        &json!({"name": name, "provider": provider, "expires_at": expires_at}),
+    )
 }
 
 /// Revokes the stored session. If the gateway is unreachable, the session is kept so that it can be revoked later.
 pub(super) async fn logout(arguments: LogoutArguments) -> Result<(), Failure> {
-    let client = arguments.connection.open(&Process)?.client;
+    let client = arguments.connection.connect(&Process)?.client;
     let Some(token) = StoredSessions::read(&Process).token(client.urls()) else {
         return Err(Failure::new(
             Exit::NotFound,
             "no session is stored for this URL; pass the --url that you used for `login`",
         ));
     };
-    let call =
-        Call::new(Method::DELETE, &["session"]).body(json!({"everywhere": arguments.everywhere}));
-    match client.with_token(Some(token.clone())).call(call).await {
+    let request = requests::delete_session(&SignOutBody { everywhere: Some(arguments.everywhere) });
+    match client.with_token(Some(token.expose())).send(request).await {
         Ok(_) => {}
         // An expired or revoked session only needs to be deleted locally, but it can't revoke other sessions.
-        Err(CallError::Problem { status: 401, .. }) if !arguments.everywhere => {}
+        Err(Error::Problem { status: 401, .. }) if !arguments.everywhere => {}
         Err(error) => return Err(error.into()),
     }
     Ok(StoredSessions::read(&Process).remove(&token)?)
@@ -100,12 +103,11 @@ pub(super) async fn logout(arguments: LogoutArguments) -> Result<(), Failure> {
 
 /// Returns the organization's only provider, or the platform's if the organization has none.
 async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Failure> {
-    let call =
-        org.iter().fold(Call::get(&["session", "methods"]), |call, org| call.query("org_id", org));
-    let methods = client.call(call).await?.body;
-    let (own, platform): (Vec<_>, Vec<_>) = (methods["providers"].as_array().into_iter().flatten())
-        .filter(|provider| provider["kind"] != "certificate")
-        .map(|provider| text(provider, "provider"))
+    let query = SignInMethodsQuery { org_id: org.map(str::to_owned) };
+    let methods = client.call(requests::list_sign_in_methods().query(&query)).await?;
+    let (own, platform): (Vec<_>, Vec<_>) = (methods.providers.iter())
+        .filter(|method| method.kind != ProviderKind::Certificate)
+        .map(|method| method.provider.as_str())
         .partition(|name| name.contains(':'));
     let names = if own.is_empty() { platform } else { own };
     match names.as_slice() {
@@ -121,41 +123,26 @@ async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Fai
     }
 }
 
-async fn with_device_code(client: &Client, provider: &str) -> Result<Value, Failure> {
-    let code: DeviceCode =
-        serde_json::from_value(post(client, "device", provider, json!({})).await?)
-            .map_err(|_| Failure::new(Exit::Failed, "the gateway's response has no device code"))?;
+async fn with_device_code(client: &Client, provider: &str) -> Result<Redeemed, Failure> {
+    let code = client.call(requests::begin_sign_in_by_code(provider)).await?;
     print_instruction(&format!(
         "Open {} and enter the code {}",
         code.verification_uri, code.user_code
     ));
-    let (began, mut pause) = (Instant::now(), Duration::from_secs(code.interval.max(1)));
-    while began.elapsed().as_secs() < code.expires_in {
-        tokio::time::sleep(pause).await;
-        match post(client, "token", provider, json!({"device_code": code.device_code})).await {
-            Ok(answer) if answer["status"] == "pending" => {}
-            Ok(answer) if answer["status"] == "slow_down" => pause += SLOW_DOWN,
-            Err(error) if error.exit() == Exit::Unavailable => {
+    let body = RedeemBody { device_code: Some(code.device_code), ..Default::default() };
+    let (started, mut interval) = (Instant::now(), Duration::from_secs(code.interval.max(1)));
+    while started.elapsed().as_secs() < code.expires_in {
+        tokio::time::sleep(interval).await;
+        match client.call(requests::redeem_sign_in(provider, &body)).await {
+            Ok(Redeemed::Pending) => {}
+            Ok(Redeemed::SlowDown) => interval += SLOW_DOWN,
+            Err(error) if exit_of(&error) == Exit::Unavailable => {
                 print_instruction(&format!("Still waiting: {error}"))
             }
-            ended => return Ok(ended?),
+            result => return Ok(result?),
         }
     }
     Err(Failure::new(Exit::Forbidden, "the code expired before it was approved; try again"))
-}
-
-async fn post(
-    client: &Client,
-    step: &str,
-    provider: &str,
-    body: Value,
-) -> Result<Value, CallError> {
-    let call = Call::new(Method::POST, &["session", step, provider]).body(body);
-    Ok(client.call(call).await?.body)
-}
-
-fn text<'a>(answer: &'a Value, field: &str) -> &'a str {
-    answer[field].as_str().unwrap_or_default()
 }
 
 /// Prints an instruction for the user. Parts of it come from the provider, so control characters are replaced.

@@ -1,13 +1,16 @@
 //! `sink dead-letters`: events that a sink rejected.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use clap::{Args, Subcommand};
-use reqwest::Method;
-use serde_json::{Map, Value, json};
+use peat_gateway_api_types::query::DeadLettersQuery;
+use peat_gateway_api_types::{
+    Choice, CountView, DiscardBody, LetterView, OpenedLetterView, RedriveBody,
+};
+use peat_gateway_client::requests;
+use peat_gateway_host::clock::unix_ms;
 
+use crate::fields::columns;
 use crate::output::Column;
-use crate::{Call, Exit, Failure, amount, connection, output};
+use crate::{Context, Exit, Failure, amount};
 
 /// Subcommands for a sink's dead letters.
 #[derive(Subcommand, Debug)]
@@ -17,7 +20,7 @@ pub(super) enum Verb {
         /// Sink ID
         sink: String,
         #[command(flatten)]
-        which: DeadLetterFilter,
+        filter: DeadLetterFilter,
     },
     /// Show a dead letter with its event
     Show {
@@ -29,12 +32,12 @@ pub(super) enum Verb {
     /// Redeliver dead letters, preserving per-document order
     Redrive {
         #[command(flatten)]
-        chosen: DeadLetterSelection,
+        selection: DeadLetterSelection,
     },
     /// Permanently discard dead letters, which unblocks later events for their documents
     Discard {
         #[command(flatten)]
-        chosen: DeadLetterSelection,
+        selection: DeadLetterSelection,
         /// Reason for discarding, recorded in the audit log
         #[arg(long)]
         reason: String,
@@ -65,7 +68,7 @@ pub(super) struct DeadLetterSelection {
     /// Journal sequence numbers of the dead letters
     sequences: Vec<u64>,
     #[command(flatten)]
-    which: DeadLetterFilter,
+    filter: DeadLetterFilter,
     /// Select all of the sink's dead letters
     #[arg(long)]
     all: bool,
@@ -74,98 +77,82 @@ pub(super) struct DeadLetterSelection {
     dry_run: bool,
 }
 
-const COLUMNS: &[Column] = &[
-    ("SEQUENCE", "/sequence"),
-    ("STATE", "/state"),
-    ("FORMATION", "/app_id"),
-    ("DOCUMENT", "/document_id"),
-    ("ATTEMPTS", "/attempts"),
-    ("RESPONSE", "/answer"),
-    ("FAILED AT", "/set_aside_at"),
-];
+const COLUMNS: &[Column] = columns! { LetterView:
+    ("SEQUENCE", sequence),
+    ("STATE", state),
+    ("FORMATION", app_id),
+    ("DOCUMENT", document_id),
+    ("ATTEMPTS", attempts),
+    ("RESPONSE", answer),
+    ("FAILED AT", set_aside_at),
+};
+
+/// Additional fields shown for a single dead letter.
+const DETAIL_COLUMNS: &[Column] = columns! { OpenedLetterView:
+    ("HEADERS", answer_headers),
+    ("EVENT", event),
+};
+
+const COUNT_COLUMNS: &[Column] = columns! { CountView: ("DEAD LETTERS", letters) };
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
-pub(super) async fn run(
-    session: &connection::Session,
-    org: &str,
-    verb: Verb,
-) -> Result<(), Failure> {
-    let of = |sink: &str, rest: &[&str]| {
-        let path = [&["orgs", org, "sinks", sink, "dead-letters"][..], rest].concat();
-        path.into_iter().map(str::to_owned).collect::<Vec<_>>()
-    };
-    let call = |method, path: Vec<String>| {
-        Call::new(method, &path.iter().map(String::as_str).collect::<Vec<_>>())
-    };
+pub(super) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), Failure> {
     match verb {
-        Verb::List { sink, which } => {
-            let mut list = call(Method::GET, of(&sink, &[]));
-            for (name, value) in which.given() {
-                let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                list = list.query(&name, value);
-            }
-            let letters = session.client.list(list).await?;
-            Ok(output::write(&session.rows(COLUMNS, &letters))?)
+        Verb::List { sink, filter } => {
+            let query = DeadLettersQuery {
+                from: filter.since_ms(),
+                app_id: filter.formation,
+                document_id: filter.document,
+                answer: filter.response,
+                ..Default::default()
+            };
+            context.list(requests::list_letters(org, sink).query(&query), COLUMNS).await
         }
         Verb::Show { sink, sequence } => {
-            let show = call(Method::GET, of(&sink, &[&sequence.to_string()]));
-            let letter = session.client.call(show).await?.body;
-            let columns =
-                [COLUMNS, &[("HEADERS", "/answer_headers"), ("EVENT", "/event")]].concat();
-            Ok(output::write(&session.record(&columns, &letter))?)
+            let columns = [COLUMNS, DETAIL_COLUMNS].concat();
+            context.show(requests::get_letter(org, sink, sequence), &columns).await
         }
-        Verb::Redrive { chosen } => {
-            let order = call(Method::POST, of(&chosen.sink, &["redrive"]));
-            let body = json!({ "which": chosen.which()?, "dry_run": chosen.dry_run });
-            count(session, order.body(body)).await
+        Verb::Redrive { selection } => {
+            let body = RedriveBody { which: selection.choice()?, dry_run: selection.dry_run };
+            context.show(requests::redrive_letters(org, selection.sink, &body), COUNT_COLUMNS).await
         }
-        Verb::Discard { chosen, reason } => {
-            let order = call(Method::POST, of(&chosen.sink, &["discard"]));
-            let (which, dry_run) = (chosen.which()?, chosen.dry_run);
-            let body = json!({ "which": which, "reason": reason, "dry_run": dry_run });
-            count(session, order.body(body)).await
+        Verb::Discard { selection, reason } => {
+            let body =
+                DiscardBody { which: selection.choice()?, reason, dry_run: selection.dry_run };
+            context.show(requests::discard_letters(org, selection.sink, &body), COUNT_COLUMNS).await
         }
     }
 }
 
-async fn count(session: &connection::Session, call: Call) -> Result<(), Failure> {
-    let counted = session.client.call(call).await?.body;
-    Ok(output::write(&session.record(&[("DEAD LETTERS", "/letters")], &counted))?)
-}
-
 impl DeadLetterFilter {
-    /// Returns the specified filters, keyed by their API names.
-    fn given(&self) -> Map<String, Value> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-        let text = |text: &Option<String>| text.as_deref().map(Value::from);
-        let given = [
-            ("app_id", text(&self.formation)),
-            ("document_id", text(&self.document)),
-            ("answer", text(&self.response)),
-            ("from", self.within.map(|ms| now_ms.saturating_sub(ms).into())),
-        ];
-        given.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    /// Returns the Unix time at which `--within` starts.
+    fn since_ms(&self) -> Option<u64> {
+        self.within.map(|ms| unix_ms().saturating_sub(ms))
     }
 }
 
 impl DeadLetterSelection {
-    fn which(&self) -> Result<Value, Failure> {
-        let mut which = self.which.given();
-        if !self.sequences.is_empty() {
-            which.insert("sequences".into(), self.sequences.clone().into());
-        }
-        if which.is_empty() != self.all {
+    fn choice(&self) -> Result<Choice, Failure> {
+        let DeadLetterFilter { formation, document, response, within } = &self.filter;
+        let is_filtered = [formation, document, response].into_iter().any(Option::is_some)
+            || within.is_some()
+            || !self.sequences.is_empty();
+        if is_filtered == self.all {
             let text = "select dead letters by sequence number, --document, --formation, --response, --within, or --all";
             return Err(Failure::new(Exit::Usage, text));
         }
-        if self.all {
-            which.insert("all".into(), true.into());
-        }
-        Ok(which.into())
+        Ok(Choice {
+            sequences: self.sequences.clone(),
+            app_id: formation.clone(),
+            document_id: document.clone(),
+            answer: response.clone(),
+            from: self.filter.since_ms(),
+            until: None,
+            all: self.all,
+        })
     }
 }
 

@@ -1,107 +1,98 @@
 //! `sink cursor`, `status`, `attempts` and `test`: delivery status and diagnostics.
 
-use reqwest::Method;
-use serde_json::Value;
+use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::{AttemptView, CursorView, SinkBody, SinkStatus, SinkView};
+use peat_gateway_client::requests;
 
-use crate::connection::Session;
-use crate::output::{self, Column};
-use crate::{Call, Exit, Failure};
+use crate::fields::{columns, field, items};
+use crate::output::Column;
+use crate::{Context, Exit, Failure};
 
-const CURSOR_COLUMNS: &[Column] = &[
-    ("ACKNOWLEDGED", "/acknowledged"),
-    ("AHEAD", "/ahead"),
-    ("JOURNAL", "/head"),
-    ("LAG", "/lag"),
-    ("DEAD LETTERS", "/dead_letters"),
-    ("MISSED", "/missed"),
-    ("EPOCH", "/epoch"),
-    ("UPDATED", "/updated_at"),
-];
+const CURSOR_COLUMNS: &[Column] = columns! { CursorView:
+    ("ACKNOWLEDGED", acknowledged),
+    ("AHEAD", ahead),
+    ("JOURNAL", head),
+    ("LAG", lag),
+    ("DEAD LETTERS", dead_letters),
+    ("MISSED", missed),
+    ("EPOCH", epoch),
+    ("UPDATED", updated_at),
+};
 
-const OVERVIEW_COLUMNS: &[Column] = &[
-    ("SINK", "/sink_id"),
-    ("STATE", "/state"),
-    ("SINCE", "/since"),
-    ("LAG", "/behind_events"),
-    ("LAG (SECONDS)", "/behind_seconds"),
-    ("DEAD LETTERS", "/dead_letters"),
-    ("REASON", "/reason"),
-];
+const OVERVIEW_COLUMNS: &[Column] = columns! { SinkStatus:
+    ("SINK", sink_id),
+    ("STATE", state),
+    ("SINCE", since),
+    ("LAG", behind_events),
+    ("LAG (SECONDS)", behind_seconds),
+    ("DEAD LETTERS", dead_letters),
+    ("REASON", reason),
+};
 
 /// Additional fields shown for a single sink's status.
-const DETAIL_COLUMNS: &[Column] = &[
-    ("REMEDY", "/advice"),
-    ("NEXT RETRY", "/next_try_at"),
-    ("DISABLES AT", "/off_at"),
-    ("DOCUMENTS WAITING", "/documents_waiting"),
-    ("CATCHING UP", "/catching_up"),
-];
+const DETAIL_COLUMNS: &[Column] = columns! { SinkStatus:
+    ("REMEDY", advice),
+    ("NEXT RETRY", next_try_at),
+    ("DISABLES AT", off_at),
+    ("DOCUMENTS WAITING", documents_waiting),
+    ("CATCHING UP", catching_up),
+};
 
-const ATTEMPT_COLUMNS: &[Column] = &[
-    ("FINISHED", "/ended_at"),
-    ("DURATION MS", "/duration_ms"),
-    ("SEQUENCE", "/sequence"),
-    ("EVENTS", "/events"),
-    ("REQUEST", "/request"),
-    ("DELIVERED", "/delivered"),
-    ("RESPONSE", "/answer"),
-];
+const ATTEMPT_COLUMNS: &[Column] = columns! { AttemptView:
+    ("FINISHED", ended_at),
+    ("DURATION MS", duration_ms),
+    ("SEQUENCE", sequence),
+    ("EVENTS", events),
+    ("REQUEST", request),
+    ("DELIVERED", delivered),
+    ("RESPONSE", answer),
+};
 
 /// Shows a sink's delivery position.
-pub(super) async fn cursor(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
-    let cursor = read(session, org, sink, "cursor").await?;
-    Ok(output::write(&session.record(CURSOR_COLUMNS, &cursor))?)
+pub(super) async fn cursor(context: &Context, org: &str, sink: &str) -> Result<(), Failure> {
+    context.show(requests::get_cursor(org, sink), CURSOR_COLUMNS).await
 }
 
 /// Shows the state of one sink, or of all.
 pub(super) async fn status(
-    session: &Session,
+    context: &Context,
     org: &str,
     sink: Option<&str>,
 ) -> Result<(), Failure> {
     if let Some(sink) = sink {
-        let status = read(session, org, sink, "status").await?;
-        return Ok(output::write(
-            &session.record(&[OVERVIEW_COLUMNS, DETAIL_COLUMNS].concat(), &status),
-        )?);
+        let columns = [OVERVIEW_COLUMNS, DETAIL_COLUMNS].concat();
+        return context.show(requests::get_sink_status(org, sink), &columns).await;
     }
+    let sinks = context.client.list(requests::list_sinks(org)).await?;
     let mut all = Vec::new();
-    for sink in session.client.list(Call::get(&["orgs", org, "sinks"])).await? {
-        all.push(read(session, org, sink["sink_id"].as_str().unwrap_or_default(), "status").await?);
+    for sink in items(sinks.json()) {
+        let id = field!(SinkView: sink_id).decode(sink).unwrap_or_default();
+        all.push(context.client.send(requests::get_sink_status(org, id)).await?.into_json());
     }
-    Ok(output::write(&session.rows(OVERVIEW_COLUMNS, &all))?)
+    context.print_rows(OVERVIEW_COLUMNS, &all)
 }
 
 /// Lists a sink's most recent delivery attempts.
-pub(super) async fn attempts(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
-    let attempts = read(session, org, sink, "attempts").await?;
-    Ok(output::write(
-        &session.rows(ATTEMPT_COLUMNS, attempts.as_array().map_or(&[], Vec::as_slice)),
-    )?)
+pub(super) async fn attempts(context: &Context, org: &str, sink: &str) -> Result<(), Failure> {
+    context.list(requests::list_attempts(org, sink), ATTEMPT_COLUMNS).await
 }
 
 /// Sends a test event to a sink. Fails if the event isn't delivered.
-pub(super) async fn test(session: &Session, org: &str, sink: &str) -> Result<(), Failure> {
-    let call = Call::new(Method::POST, &["orgs", org, "sinks", sink, "test"]);
-    let attempt = session.client.call(call).await?.body;
-    output::write(&session.record(ATTEMPT_COLUMNS, &attempt))?;
-    arrived(&attempt)
+pub(super) async fn test(context: &Context, org: &str, sink: &str) -> Result<(), Failure> {
+    let attempt = context.client.send(requests::test_sink(org, sink)).await?;
+    context.print_record(ATTEMPT_COLUMNS, attempt.json())?;
+    check_delivered(&attempt.decode()?)
 }
 
 /// Sends a test event to a sink that isn't saved yet. Fails if the event isn't delivered.
-pub(super) async fn test_new(session: &Session, org: &str, sink: &Value) -> Result<(), Failure> {
-    let call = Call::new(Method::POST, &["orgs", org, "sinks", "test"]).body(sink.clone());
-    arrived(&session.client.call(call).await?.body)
+pub(super) async fn test_new(context: &Context, org: &str, sink: &SinkBody) -> Result<(), Failure> {
+    check_delivered(&context.client.call(requests::test_new_sink(org, sink)).await?)
 }
 
-fn arrived(attempt: &Value) -> Result<(), Failure> {
-    if attempt["delivered"] == true {
+fn check_delivered(attempt: &AttemptView) -> Result<(), Failure> {
+    if attempt.delivered {
         return Ok(());
     }
-    let answer = output::full_cell(attempt.get("answer"));
-    Err(Failure::new(Exit::Failed, format!("the test event was not delivered: {answer}")))
-}
-
-async fn read(session: &Session, org: &str, sink: &str, part: &str) -> Result<Value, Failure> {
-    Ok(session.client.call(Call::get(&["orgs", org, "sinks", sink, part])).await?.body)
+    let response = with_marks(&attempt.answer);
+    Err(Failure::new(Exit::Failed, format!("the test event was not delivered: {response}")))
 }

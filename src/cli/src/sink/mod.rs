@@ -3,15 +3,19 @@
 mod dead_letters;
 mod delivery;
 pub(super) mod destination;
+mod settings;
 
+use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkBody, SinkView, Start};
+use peat_gateway_client::requests;
 use peat_gateway_config::Process;
-use reqwest::Method;
-use serde_json::{Value, json};
 
+use super::fields::{columns, field};
+use super::input::one_of;
 use super::output::Column;
 use super::overview::DryRun;
-use super::{Call, Connection, Failure, amount, output};
+use super::{Connection, Failure, amount};
 use destination::Destination;
 
 /// Getting-started examples for the help text.
@@ -58,14 +62,22 @@ struct Target {
 #[group(required = true, multiple = false)]
 struct Position {
     /// Seek to the oldest event in the journal, the next new event, or a snapshot of every document
-    #[arg(long, value_parser = ["beginning", "end", "snapshot"])]
-    to: Option<String>,
+    #[arg(long, value_parser = named_position())]
+    to: Option<SeekPosition>,
     /// Seek to the event with this sequence number
     #[arg(long)]
     sequence: Option<u64>,
     /// Seek to the first event at or after this time, such as 2026-03-01T14:30:00Z
     #[arg(long, value_parser = amount::timestamp)]
     time: Option<u64>,
+}
+
+fn named_position() -> impl TypedValueParser<Value = SeekPosition> {
+    one_of([
+        ("beginning", SeekPosition::Beginning),
+        ("end", SeekPosition::End),
+        ("snapshot", SeekPosition::Snapshot),
+    ])
 }
 
 #[derive(Subcommand, Debug)]
@@ -146,90 +158,79 @@ enum Verb {
     DeadLetters(dead_letters::Verb),
 }
 
-const COLUMNS: &[Column] = &[
-    ("SINK", "/sink_id"),
-    ("DESTINATION", "/sink_type"),
-    ("ENABLED", "/enabled"),
-    ("FILTER", "/filter"),
-    ("CREATED", "/created_at"),
-    ("REVISION", "/revision"),
-    ("NAME", "/name"),
-];
+const COLUMNS: &[Column] = columns! { SinkView:
+    ("SINK", sink_id),
+    ("DESTINATION", sink_type),
+    ("ENABLED", enabled),
+    ("FILTER", filter),
+    ("CREATED", created_at),
+    ("REVISION", revision),
+    ("NAME", name),
+};
+
+const CREDENTIAL_COLUMNS: &[Column] = columns! { CredentialNames:
+    ("FIELDS", fields),
+    ("SET AT", set_at),
+};
 
 /// Runs the subcommand.
 ///
 /// # Errors
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let session = arguments.connection.open(&Process)?;
+    let context = arguments.connection.connect(&Process)?;
     let org = super::required_org(arguments.org.as_deref())?;
-    let all = ["orgs", org, "sinks"];
-    let patch = |target: &Target, body: Value| {
-        Call::new(Method::PATCH, &["orgs", org, "sinks", &target.sink])
-            .body(body)
-            .revision(target.if_match)
-    };
-    let order = |target: &Target, verb: &str| {
-        Call::new(Method::POST, &["orgs", org, "sinks", &target.sink, verb])
-            .revision(target.if_match)
-    };
-    let call = match arguments.verb {
-        Verb::DeadLetters(verb) => return dead_letters::run(&session, org, verb).await,
-        Verb::List => {
-            let sinks = session.client.list(Call::get(&all)).await?;
-            return Ok(output::write(&session.rows(COLUMNS, &sinks))?);
-        }
+    let request = match arguments.verb {
+        Verb::DeadLetters(verb) => return dead_letters::run(&context, org, verb).await,
+        Verb::List => return context.list(requests::list_sinks(org), COLUMNS).await,
         Verb::Credentials { sink } => {
-            let names = session
-                .client
-                .call(Call::get(&["orgs", org, "sinks", &sink, "credentials"]))
-                .await?
-                .body;
-            return Ok(output::write(
-                &session.record(&[("FIELDS", "/fields"), ("SET AT", "/set_at")], &names),
-            )?);
+            return context
+                .show(requests::get_credential_names(org, sink), CREDENTIAL_COLUMNS)
+                .await;
         }
-        Verb::Cursor { sink } => return delivery::cursor(&session, org, &sink).await,
-        Verb::Status { sink } => return delivery::status(&session, org, sink.as_deref()).await,
-        Verb::Attempts { sink } => return delivery::attempts(&session, org, &sink).await,
-        Verb::Test { sink } => return delivery::test(&session, org, &sink).await,
+        Verb::Cursor { sink } => return delivery::cursor(&context, org, &sink).await,
+        Verb::Status { sink } => return delivery::status(&context, org, sink.as_deref()).await,
+        Verb::Attempts { sink } => return delivery::attempts(&context, org, &sink).await,
+        Verb::Test { sink } => return delivery::test(&context, org, &sink).await,
         Verb::Seek { target, position } => {
-            let to = match position {
-                Position { sequence: Some(sequence), .. } => json!({ "sequence": sequence }),
-                Position { time: Some(time_ms), .. } => json!({ "time_ms": time_ms }),
-                Position { to, .. } => json!(to),
-            };
-            order(&target, "seek").body(json!({ "to": to }))
+            let to = (position.to)
+                .or_else(|| position.sequence.map(SeekPosition::Sequence))
+                .or_else(|| position.time.map(SeekPosition::TimeMs))
+                .expect("clap requires one position");
+            requests::seek_sink(org, target.sink, &SeekBody { to }).if_match(target.if_match)
         }
         Verb::Delete { target, dry_run } => {
-            let call = Call::new(Method::DELETE, &["orgs", org, "sinks", &target.sink])
-                .revision(target.if_match);
-            return dry_run.delete(&session, call).await;
+            let request = requests::delete_sink(org, target.sink).if_match(target.if_match);
+            return dry_run.delete(&context, request).await;
         }
         Verb::Create { destination, from_earliest, from_snapshot, test } => {
-            let mut body = destination.body(None, &Process)?;
-            if from_earliest || from_snapshot {
-                body["start"] = if from_snapshot { "snapshot" } else { "earliest" }.into();
-            }
+            let start = match (from_snapshot, from_earliest) {
+                (true, _) => Start::Snapshot,
+                (_, true) => Start::Earliest,
+                _ => Start::Now,
+            };
+            let body = SinkBody { start, ..destination.body(&Process)? };
             if test {
-                delivery::test_new(&session, org, &body).await?;
+                delivery::test_new(&context, org, &body).await?;
             }
-            Call::new(Method::POST, &all).body(body)
+            requests::create_sink(org, &body)
         }
-        Verb::Get { sink } => Call::get(&["orgs", org, "sinks", &sink]),
+        Verb::Get { sink } => requests::get_sink(org, sink),
         Verb::Update { target, destination } => {
-            let stored =
-                session.client.call(Call::get(&["orgs", org, "sinks", &target.sink])).await?.body;
-            patch(&target, destination.body(Some(&stored["sink_type"]), &Process)?)
+            let stored = context.client.send(requests::get_sink(org, &target.sink)).await?;
+            let patch =
+                destination.patch(field!(SinkView: sink_type).json(stored.json()), &Process)?;
+            requests::update_sink(org, target.sink, &patch).if_match(target.if_match)
         }
-        Verb::Pause(target) => order(&target, "pause"),
-        Verb::Resume(target) => order(&target, "resume"),
+        Verb::Pause(target) => requests::pause_sink(org, target.sink).if_match(target.if_match),
+        Verb::Resume(target) => requests::resume_sink(org, target.sink).if_match(target.if_match),
     };
-    let sink = session.client.call(call).await?.body;
+    let sink = context.client.send(request).await?.into_json();
     let mut columns = COLUMNS.to_vec();
-    if sink.get("signing_secret").is_some() {
+    let secret = field!(SinkView: signing_secret);
+    if !secret.json(&sink).is_null() {
         // The gateway returns a generated signing secret only in this response.
-        columns.push(("SIGNING SECRET", "/signing_secret"));
+        columns.push(("SIGNING SECRET", secret.pointer()));
     }
-    Ok(output::write(&session.record(&columns, &sink))?)
+    context.print_record(&columns, &sink)
 }

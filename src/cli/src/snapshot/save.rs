@@ -11,6 +11,7 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use bytes::{Buf, Bytes};
+use peat_gateway_client::{Stream, requests};
 use peat_gateway_cluster::backup::{self, Inspection, SnapshotError};
 use peat_gateway_config::Process;
 use peat_gateway_host::private_file::{create, publish};
@@ -18,7 +19,7 @@ use tokio::sync::mpsc;
 
 use super::report::render_inspection;
 use crate::progress::ProgressMeter;
-use crate::{Call, Connection, Exit, Failure, Streamed, output};
+use crate::{Connection, Exit, Failure, output};
 
 /// The file name that means stdout or stdin.
 pub(super) const STDOUT: &str = "-";
@@ -61,22 +62,22 @@ pub(super) async fn save(
 ) -> Result<(), Failure> {
     let destination = Destination::of(path);
     check_destination(&destination, overwrite)?;
-    let session = connection.open(&Process)?;
-    let stream = session.client.stream(Call::get(&["cluster", "snapshot"])).await?;
+    let context = connection.connect(&Process)?;
+    let stream = context.client.stream(requests::get_snapshot()).await?;
     let failed = |error: io::Error| {
         Failure::new(Exit::Failed, format!("could not write {}: {error}", path.display()))
     };
     let to = match destination {
         Destination::File(file) => {
             let inspection = save_as(stream, &file).await?;
-            return Ok(output::write(&render_inspection(session.format, &inspection))?);
+            return Ok(output::write(&render_inspection(context.format, &inspection))?);
         }
         Destination::Stdout => io::stdout().as_fd().try_clone_to_owned().map(File::from),
         Destination::Stream(path) => File::options().write(true).open(path),
     };
     let inspection = receive(stream, to.map_err(failed)?).await?;
     // Stdout may carry the snapshot, so use stderr. A failure to write there can't be reported anywhere.
-    drop(io::stderr().write_all(render_inspection(session.format, &inspection).as_bytes()));
+    drop(io::stderr().write_all(render_inspection(context.format, &inspection).as_bytes()));
     Ok(())
 }
 
@@ -98,7 +99,7 @@ fn check_destination(destination: &Destination, overwrite: bool) -> Result<(), F
 }
 
 /// Saves to a file that only the owner can read. The file gets its final name once it is complete and durable.
-async fn save_as(stream: Streamed, file: &Path) -> Result<Inspection, Failure> {
+async fn save_as(stream: Stream, file: &Path) -> Result<Inspection, Failure> {
     let part = part_of(file);
     let failed = |error: io::Error| {
         Failure::new(Exit::Failed, format!("could not write {}: {error}", part.display()))
@@ -126,7 +127,7 @@ fn part_of(file: &Path) -> PathBuf {
 }
 
 /// Writes the stream to its destination, verifying it along the way.
-async fn receive(mut stream: Streamed, to: File) -> Result<Inspection, Failure> {
+async fn receive(mut stream: Stream, to: File) -> Result<Inspection, Failure> {
     let (chunks, receiver) = mpsc::channel(CHUNKS_AHEAD);
     let checking = tokio::task::spawn_blocking(move || check(to, receiver));
     let received = loop {

@@ -1,6 +1,7 @@
 //! Servers that are already running, for `dev` or `bench` to deliver to.
 
 use clap::Args;
+use peat_gateway_api_types::{KafkaSink, NatsSink, PostgresSink, RedisSink, SinkType};
 use serde_json::{Value, json};
 
 /// The options that specify a server for each kind of sink.
@@ -22,15 +23,27 @@ pub struct SinkServers {
 
 impl SinkServers {
     /// Returns each kind with its `sink_type`, if a server was specified. `name` is the topic, stream or schema.
-    pub fn sink_types(&self, name: &str) -> [(&'static str, Option<Value>); 4] {
+    pub fn sinks(&self, name: &str) -> [(&'static str, Option<SinkType>); 4] {
+        let kafka = |brokers| {
+            SinkType::Kafka(KafkaSink { topic: name.into(), brokers, tls: false, sasl: None })
+        };
+        let nats =
+            |url| SinkType::Nats(NatsSink { subject_prefix: name.into(), url, cloudevents: false });
+        let redis = |url| {
+            SinkType::Redis(RedisSink { stream: name.into(), url, cluster: false, maxlen: None })
+        };
+        let postgres = |url| SinkType::Postgres(PostgresSink { url, schema: name.into() });
         [
-            ("Kafka", "brokers", &self.kafka, "topic"),
-            ("Nats", "url", &self.nats, "subject_prefix"),
-            ("Redis", "url", &self.redis, "stream"),
-            ("Postgres", "url", &self.postgres, "schema"),
+            ("Kafka", self.kafka.clone().map(kafka)),
+            ("Nats", self.nats.clone().map(nats)),
+            ("Redis", self.redis.clone().map(redis)),
+            ("Postgres", self.postgres.clone().map(postgres)),
         ]
-        .map(|(kind, address, server, place)| {
-            (kind, server.as_ref().map(|server| json!({ kind: { address: server, place: name } })))
-        })
+    }
+
+    /// Like [`SinkServers::sinks`], as JSON.
+    pub fn sink_types(&self, name: &str) -> [(&'static str, Option<Value>); 4] {
+        self.sinks(name)
+            .map(|(kind, sink_type)| (kind, sink_type.map(|sink_type| json!(sink_type))))
     }
 }
