@@ -53,10 +53,13 @@ pub(crate) enum Task {
     Nothing,
 }
 
+/// A dead letter's event, or `None` if it was discarded. All events of a failed fetch share its error.
+type FetchResult = Result<Option<Delivery>, Arc<BlockingReadError>>;
+
 enum Completion {
     Reported(LetterReport, Result<(), WorkError>),
     Read(Result<Vec<DeadLetter>, BlockingReadError>),
-    Fetched(Vec<(u64, Result<Option<Delivery>, Arc<BlockingReadError>>)>),
+    Fetched(Vec<(u64, FetchResult)>),
     BackoffElapsed,
 }
 
