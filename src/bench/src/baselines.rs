@@ -30,7 +30,7 @@ impl Baselines {
     /// Uses the given paths if there are any. Otherwise searches the cache that `.ci/bench` fills, then `PATH`.
     pub(super) fn find(etcd: &[PathBuf], nats: Option<&Path>) -> Self {
         let mut found = Self::default();
-        let places: Vec<PathBuf> = match etcd {
+        let binaries: Vec<PathBuf> = match etcd {
             [] => ETCD
                 .iter()
                 .map(|version| cache().join(format!("etcd-{version}")))
@@ -38,7 +38,7 @@ impl Baselines {
                 .collect(),
             given => given.to_vec(),
         };
-        for binary in places {
+        for binary in binaries {
             let Some(version) = machine::version(&binary) else { continue };
             let name = format!("etcd {version}");
             if found.etcd.iter().all(|program| program.name != name) {
@@ -62,7 +62,7 @@ impl Baselines {
     }
 
     /// Returns a set in which every baseline is missing.
-    pub(super) fn nobody() -> Self {
+    pub(super) fn none() -> Self {
         let mut missing: Vec<_> =
             ETCD.iter().map(|version| (Baseline::Etcd, format!("etcd {version}"))).collect();
         missing.push((Baseline::JetStream, format!("JetStream {NATS}")));
@@ -84,5 +84,5 @@ fn cache() -> PathBuf {
 
 fn on_path(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|place| place.join(program)).find(|place| place.is_file())
+    std::env::split_paths(&path).map(|entry| entry.join(program)).find(|entry| entry.is_file())
 }

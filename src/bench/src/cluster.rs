@@ -51,8 +51,8 @@ impl Cluster {
                 201 | 409 => Some(Ok(())),
                 429 | 503 | 504 => None,
                 status => {
-                    let answer = String::from_utf8_lossy(connection.body()).into_owned();
-                    Some(Err(anyhow!("POST {path} returned {status}: {answer}")))
+                    let response = String::from_utf8_lossy(connection.body()).into_owned();
+                    Some(Err(anyhow!("POST {path} returned {status}: {response}")))
                 }
             }
         });
@@ -68,14 +68,14 @@ impl Cluster {
         wait_until(&mut self.servers, "a leader", || find_leader(&hosts, protocol)).await
     }
 
-    /// Waits until a node other than the one at index `place` is the leader.
+    /// Waits until a node other than the one at index `node` is the leader.
     ///
     /// # Errors
     /// No other node becomes leader in time.
-    pub(super) async fn another_leads(&mut self, place: usize) -> anyhow::Result<()> {
+    pub(super) async fn wait_for_new_leader(&mut self, node: usize) -> anyhow::Result<()> {
         let (hosts, protocol) = (self.hosts.clone(), self.protocol);
         let another = || async {
-            find_leader(&hosts, protocol).await.filter(|leader| *leader != place).map(drop)
+            find_leader(&hosts, protocol).await.filter(|leader| *leader != node).map(drop)
         };
         wait_until(&mut self.servers, "another leader", another).await
     }
@@ -87,12 +87,12 @@ async fn is_ready(host: &str, protocol: Protocol) -> Option<()> {
     let ready = match protocol {
         Protocol::Gateway => {
             let path = "/readyz";
-            let ask = Request { method: Method::Get, path, grpc: false, body: &[] };
-            connection.exchange(ask).await.ok()?
+            let request = Request { method: Method::Get, path, grpc: false, body: &[] };
+            connection.exchange(request).await.ok()?
         }
         Protocol::Etcd => {
             let stream = protocol.send(&mut connection, Workload::Write, "register-0", 0).ok()?;
-            connection.answer(stream).await.ok()?
+            connection.response(stream).await.ok()?
         }
     };
     ready.is_ok().then_some(())
@@ -100,7 +100,7 @@ async fn is_ready(host: &str, protocol: Protocol) -> Option<()> {
 
 /// Finds the leader from the status that the nodes report.
 async fn find_leader(hosts: &[String], protocol: Protocol) -> Option<usize> {
-    for (place, host) in hosts.iter().enumerate() {
+    for (node, host) in hosts.iter().enumerate() {
         match protocol {
             Protocol::Gateway => {
                 let Ok(mut connection) = Connection::open(host).await else { continue };
@@ -114,10 +114,10 @@ async fn find_leader(hosts: &[String], protocol: Protocol) -> Option<usize> {
             Protocol::Etcd => {
                 let Ok(mut connection) = Http2::open(host, false).await else { continue };
                 let (method, path) = (Method::Post, ETCD_STATUS);
-                let ask = Request { method, path, grpc: true, body: &[] };
-                let Ok(answer) = connection.exchange(ask).await else { continue };
-                if Protocol::etcd_leads(&answer.body) == Some(true) {
-                    return Some(place);
+                let request = Request { method, path, grpc: true, body: &[] };
+                let Ok(response) = connection.exchange(request).await else { continue };
+                if Protocol::etcd_leads(&response.body) == Some(true) {
+                    return Some(node);
                 }
             }
         }
@@ -139,7 +139,7 @@ fn gateway_leader(body: &[u8]) -> Option<String> {
 ///
 /// # Errors
 /// The directory can't be created.
-pub(super) fn fresh(directory: &Path) -> std::io::Result<()> {
+pub(super) fn reset_directory(directory: &Path) -> std::io::Result<()> {
     if directory.exists() {
         std::fs::remove_dir_all(directory)?;
         rustix::fs::sync();

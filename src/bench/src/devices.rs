@@ -54,12 +54,12 @@ impl Devices {
     /// # Errors
     /// See [`Http2::send`].
     pub(super) fn enroll(&self, connection: &mut Http2, node: &str) -> io::Result<u32> {
-        let made;
+        let generated;
         let body = match self.bodies.get(node) {
             Some(body) => body,
             None => {
-                made = enrollment(node, self.issuer);
-                &made
+                generated = enrollment(node, self.issuer);
+                &generated
             }
         };
         let path =

@@ -20,7 +20,7 @@ const BYTES: usize = 4096;
 
 /// Syncs a file repeatedly, until the result is taken or the probe is dropped.
 pub(super) struct DiskProbe {
-    wanted: Arc<()>,
+    keep_alive: Arc<()>,
     thread: JoinHandle<std::io::Result<Vec<(Instant, Instant)>>>,
 }
 
@@ -35,8 +35,8 @@ impl DiskProbe {
             .and_then(|file| file.write_all_at(&[0; BYTES], 0).map(|()| file))
             .with_context(|| format!("could not write {}", path.display()))?;
         rustix::fs::sync();
-        let wanted = Arc::new(());
-        let probe = Arc::downgrade(&wanted);
+        let keep_alive = Arc::new(());
+        let probe = Arc::downgrade(&keep_alive);
         let thread = std::thread::Builder::new().name("disk-probe".into()).spawn(move || {
             let mut syncs = Vec::new();
             while probe.strong_count() > 0 {
@@ -48,7 +48,7 @@ impl DiskProbe {
             }
             Ok(syncs)
         })?;
-        Ok(Self { wanted, thread })
+        Ok(Self { keep_alive, thread })
     }
 
     /// Stops the probe, and returns the longest sync that was in flight between `from` and `to`.
@@ -56,7 +56,7 @@ impl DiskProbe {
     /// # Errors
     /// The disk failed.
     pub(super) fn longest(self, from: Instant, to: Instant) -> anyhow::Result<Duration> {
-        drop(self.wanted);
+        drop(self.keep_alive);
         let syncs = self.thread.join().ok().context("the disk probe panicked")??;
         let seen = syncs.iter().filter(|(begin, end)| *end >= from && *begin <= to);
         Ok(seen.map(|(begin, end)| *end - *begin).max().unwrap_or_default())

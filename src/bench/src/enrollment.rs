@@ -51,7 +51,7 @@ async fn measure(
     arguments: &BenchArguments,
     directory: &Path,
 ) -> anyhow::Result<Vec<serde_json::Value>> {
-    let amounts = arguments.amounts();
+    let parameters = arguments.parameters();
     let sizes: &[usize] = if arguments.quick { &QUICK_SIZES } else { &SIZES };
     let mut cases: Vec<_> =
         sizes.iter().map(|size| (format!("{size}-entries"), *size, None)).collect();
@@ -64,11 +64,11 @@ async fn measure(
         clusters.push((prepare(&directory.join(name), *size, *issuer).await?, *issuer));
     }
     let mut samples: Vec<Vec<Sample>> = cases.iter().map(|_| Vec::new()).collect();
-    for round in 0..amounts.rounds {
-        eprintln!("round {} of {}", round + 1, amounts.rounds);
+    for round in 0..parameters.rounds {
+        eprintln!("round {} of {}", round + 1, parameters.rounds);
         for ((cluster, issuer), samples) in clusters.iter_mut().zip(&mut samples) {
             let keys = Keys::Devices { turn: round as u64, issuer: *issuer };
-            samples.push(load(cluster, keys, amounts.load).await?.sample());
+            samples.push(load(cluster, keys, parameters.load).await?.sample());
         }
     }
     write(&format!(

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::cluster::{Cluster, fresh};
+use super::cluster::{Cluster, reset_directory};
 use super::http2::Http2;
 use super::protocol::{Protocol, Workload};
 use super::servers::{Servers, foreign, free_ports, wait_until};
@@ -16,7 +16,7 @@ pub(super) async fn start(
     directory: &Path,
     registers: usize,
 ) -> anyhow::Result<Cluster> {
-    fresh(directory)?;
+    reset_directory(directory)?;
     let ports = free_ports(6)?;
     let peer = |node: usize| format!("http://127.0.0.1:{}", ports[node + 3]);
     let client = |node: usize| format!("http://127.0.0.1:{}", ports[node]);
@@ -44,7 +44,7 @@ pub(super) async fn start(
         let written = || async {
             let mut connection = Http2::open(&host, false).await.ok()?;
             let stream = protocol.send(&mut connection, Workload::Write, &key, 0).ok()?;
-            connection.answer(stream).await.ok()?.is_ok().then_some(())
+            connection.response(stream).await.ok()?.is_ok().then_some(())
         };
         wait_until(&mut cluster.servers, "a register to be written", written).await?;
     }

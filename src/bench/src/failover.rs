@@ -15,7 +15,7 @@ use super::http2::Http2;
 use super::protocol::{Protocol, Workload};
 
 /// Timeout for one attempt on one node.
-const TRY_TIMEOUT: Duration = Duration::from_millis(100);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(100);
 /// Pause after a node rejects a request or is unreachable.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
 /// How long the writer runs before the kill, and after the first acknowledgment that follows it.
@@ -107,7 +107,7 @@ impl Writer {
     async fn run(mut self, acks: Acks, stop: Arc<AtomicBool>) {
         let mut number = 0;
         while !stop.load(Ordering::Relaxed) {
-            match tokio::time::timeout(TRY_TIMEOUT, self.write(number)).await {
+            match tokio::time::timeout(ATTEMPT_TIMEOUT, self.write(number)).await {
                 Ok(Some(true)) => {
                     acks.add();
                     number += 1;
@@ -130,7 +130,7 @@ impl Writer {
         };
         let (workload, key) = (Workload::Write, "register-0");
         let stream = self.protocol.send(connection, workload, key, number).ok()?;
-        Some(connection.answer(stream).await.ok()?.is_ok())
+        Some(connection.response(stream).await.ok()?.is_ok())
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use peat_gateway_cli::tool::gateway_command;
 
-use super::cluster::{Cluster, fresh};
+use super::cluster::{Cluster, reset_directory};
 use super::load::create_records;
 use super::protocol::{Protocol, VALUE_BYTES};
 use super::servers::{Servers, free_ports};
@@ -28,7 +28,7 @@ pub(super) async fn start(directory: &Path, registers: usize) -> anyhow::Result<
 /// # Errors
 /// A directory can't be created, or no port is free.
 pub(super) fn prepare(directory: &Path, arguments: &[PathBuf]) -> anyhow::Result<Cluster> {
-    fresh(directory)?;
+    reset_directory(directory)?;
     let ports = free_ports(6)?;
     let peers: Vec<_> = ports[3..].iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let hosts: Vec<_> = ports[..3].iter().map(|port| format!("127.0.0.1:{port}")).collect();

@@ -20,7 +20,7 @@ use super::load::{self, Load, create_records};
 use super::machine;
 use super::protocol::{Protocol, VALUE_BYTES, Workload};
 use super::sample::Sample;
-use super::sides::rest;
+use super::sides::wait_until_idle;
 
 /// The numbers of records in the small and the large cluster.
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +67,7 @@ pub(super) async fn measure(
         // Never restart the leader: this row measures startup, not an election.
         let node = (many.leader().await? + 1 + round % 2) % many.hosts.len();
         many.servers.terminate(node)?;
-        many.servers.ended(node).await?;
+        many.servers.wait_for_exit(node).await?;
         growth.ready_after_stop.push(restart(&mut many, node).await?);
         many.servers.kill(node)?;
         growth.ready_after_kill.push(restart(&mut many, node).await?);
@@ -77,7 +77,7 @@ pub(super) async fn measure(
     let mut few = create(&directory.join("few"), sizes.few, &mut growth.notes).await?;
     for round in 0..rounds {
         for turn in 0..2 {
-            rest(&[&few.servers, &many.servers]).await;
+            wait_until_idle(&[&few.servers, &many.servers]).await;
             if (round + turn).is_multiple_of(2) {
                 growth.writes_few.push(writes(&mut few, sizes.few, load).await?);
             } else {

@@ -37,10 +37,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long clients keep running after the node has exited.
 const STEADY: Duration = Duration::from_secs(1);
 /// The leader change is assumed to happen within this time before or after it is observed.
-const SEEN_WITHIN: Duration = Duration::from_millis(500);
+const OBSERVATION_WINDOW: Duration = Duration::from_millis(500);
 
 /// A single-sector sync that takes this long counts as a disk stall.
-const STANDSTILL: Duration = Duration::from_millis(25);
+const DISK_STALL: Duration = Duration::from_millis(25);
 /// Maximum number of takeovers per round that are measured again; further ones count despite a stall.
 const DISTURBED_MAX: usize = 5;
 
@@ -99,9 +99,9 @@ pub(super) async fn measure(
         tokio::time::sleep(undisturbed).await;
         let signalled = begin.elapsed();
         cluster.servers.terminate(leader)?;
-        cluster.another_leads(leader).await?;
+        cluster.wait_for_new_leader(leader).await?;
         let changed = begin.elapsed();
-        let ended = cluster.servers.ended(leader).await;
+        let exited = cluster.servers.wait_for_exit(leader).await;
         tokio::time::sleep(STEADY).await;
         proxy.stop.store(true, Ordering::Relaxed);
         let mut acks = Vec::new();
@@ -114,16 +114,16 @@ pub(super) async fn measure(
         for watcher in watchers {
             watcher.await.context("the proxy's readiness task failed")?;
         }
-        ended?;
+        exited?;
         acks.sort_unstable();
         let ms = |time: Duration| time.as_secs_f64() * 1e3;
         let longest = |from: Duration, to: Duration| {
             let gaps = acks.windows(2).filter(|gap| gap[1] >= from && gap[0] <= to);
             ms(gaps.map(|gap| gap[1] - gap[0]).max().unwrap_or_default())
         };
-        let (from, to) = (changed.saturating_sub(SEEN_WITHIN), changed + SEEN_WITHIN);
+        let (from, to) = (changed.saturating_sub(OBSERVATION_WINDOW), changed + OBSERVATION_WINDOW);
         let standstill = probe.longest(begin + from, begin + to)?;
-        if standstill >= STANDSTILL && result.disturbed_ms.len() < DISTURBED_MAX {
+        if standstill >= DISK_STALL && result.disturbed_ms.len() < DISTURBED_MAX {
             result.disturbed_ms.push((longest(from, to), ms(standstill)));
         } else {
             result.gaps_ms.push(longest(from, to));
@@ -178,7 +178,7 @@ impl Proxy {
 async fn watch(proxy: Arc<Proxy>, node: usize) {
     let mut connection: Option<Http2> = None;
     while !proxy.stopped() {
-        let asked = tokio::time::timeout(READY_TIMEOUT, async {
+        let probe = tokio::time::timeout(READY_TIMEOUT, async {
             let connection = match &mut connection {
                 Some(connection) => connection,
                 none => none.insert(Http2::open(&proxy.hosts[node], false).await?),
@@ -186,8 +186,8 @@ async fn watch(proxy: Arc<Proxy>, node: usize) {
             let path = "/readyz";
             connection.exchange(Request { method: Method::Get, path, grpc: false, body: &[] }).await
         });
-        let answer = asked.await.ok().and_then(Result::ok);
-        let ready = answer.is_some_and(|answer| answer.is_ok());
+        let response = probe.await.ok().and_then(Result::ok);
+        let ready = response.is_some_and(|response| response.is_ok());
         proxy.ready[node].store(ready, Ordering::Relaxed);
         if !ready {
             connection = None;
@@ -216,19 +216,19 @@ impl Client {
     async fn run(mut self, begin: Instant) -> Self {
         let mut number = 0;
         while !self.proxy.stopped() {
-            let began = Instant::now();
+            let started = Instant::now();
             let done = tokio::time::timeout(REQUEST_TIMEOUT, self.write(number)).await;
             number += 1;
             self.proxy.requests.fetch_add(1, Ordering::Relaxed);
-            self.slowest = self.slowest.max(began.elapsed());
+            self.slowest = self.slowest.max(started.elapsed());
             match done {
-                Ok(Ok(answer)) if answer.is_ok() => self.acks.push(begin.elapsed()),
+                Ok(Ok(response)) if response.is_ok() => self.acks.push(begin.elapsed()),
                 failure => {
                     // Printing the first few failures is enough.
                     if self.proxy.failed.fetch_add(1, Ordering::Relaxed) < 3 {
-                        let body = |answer: Response| {
-                            let text = String::from_utf8_lossy(&answer.body).into_owned();
-                            (answer.end, text)
+                        let body = |response: Response| {
+                            let text = String::from_utf8_lossy(&response.body).into_owned();
+                            (response.end, text)
                         };
                         let failure = failure.map(|done| done.map(body));
                         eprintln!("a request failed during the leader change: {failure:?}");
@@ -261,13 +261,13 @@ impl Client {
                 },
             };
             let sent = Protocol::Gateway.send(connection, Workload::Write, &self.key, number);
-            let answer = match sent {
-                Ok(stream) => connection.answer(stream).await,
+            let response = match sent {
+                Ok(stream) => connection.response(stream).await,
                 Err(error) => Err(error),
             };
-            match answer {
+            match response {
                 Ok(Response { end: StreamOutcome::Refused, .. }) => *slot = None,
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(error) => {
                     *slot = None;
                     return Err(error);

@@ -23,8 +23,8 @@ impl Encoder {
     /// Writes a recurring field: in full the first time, and as one byte afterward.
     pub(super) fn repeated(&mut self, out: &mut Vec<u8>, name: &str, value: &str) {
         let known = self.table.iter().position(|entry| entry.0 == name && entry.1 == value);
-        if let Some(place) = known {
-            let index = DYNAMIC + self.table.len() - 1 - place;
+        if let Some(position) = known {
+            let index = DYNAMIC + self.table.len() - 1 - position;
             out.push(0x80 | u8::try_from(index).expect("the table holds a handful of fields"));
             return;
         }

@@ -23,7 +23,7 @@ const FRAME_BYTES_MAX: usize = 16 << 10;
 /// The connection's receive window in bytes; topped up when half is used.
 const RECEIVE_WINDOW_BYTES: u32 = 64 << 20;
 /// The flow-control window of a new HTTP/2 connection, bytes.
-const WINDOW_BYTES_AT_FIRST: u32 = 65_535;
+const INITIAL_WINDOW_BYTES: u32 = 65_535;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -67,7 +67,7 @@ pub(super) enum Method {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StreamOutcome {
     /// The server responded with this status; `None` for a status that this client can't decode.
-    Answered(Option<u16>),
+    Completed(Option<u16>),
     /// The server didn't process the request, which may be sent elsewhere.
     Refused,
     /// The server reset the request's stream.
@@ -88,7 +88,7 @@ impl Response {
     /// Whether the response is a success with a body. In gRPC, a response without a message is an
     /// error.
     pub(super) fn is_ok(&self) -> bool {
-        self.end == StreamOutcome::Answered(Some(200)) && !self.body.is_empty()
+        self.end == StreamOutcome::Completed(Some(200)) && !self.body.is_empty()
     }
 }
 
@@ -133,7 +133,7 @@ impl Http2 {
             settings.extend_from_slice(&0u32.to_be_bytes());
         }
         frame(&mut output, SETTINGS, 0, 0, &settings);
-        let grant = RECEIVE_WINDOW_BYTES - WINDOW_BYTES_AT_FIRST;
+        let grant = RECEIVE_WINDOW_BYTES - INITIAL_WINDOW_BYTES;
         frame(&mut output, WINDOW_UPDATE, 0, 0, &grant.to_be_bytes());
         Ok(Self {
             socket,
@@ -145,7 +145,7 @@ impl Http2 {
             waiting: Vec::new(),
             spare: Vec::new(),
             next_stream: 1,
-            send_window: i64::from(WINDOW_BYTES_AT_FIRST),
+            send_window: i64::from(INITIAL_WINDOW_BYTES),
             received: 0,
             last_stream: None,
             closed: false,
@@ -222,9 +222,9 @@ impl Http2 {
     }
 
     /// Keeps a response's body buffer for reuse, so that the next response needs no allocation.
-    pub(super) fn recycle(&mut self, mut answer: Response) {
-        answer.body.clear();
-        self.spare.push(answer.body);
+    pub(super) fn recycle(&mut self, mut response: Response) {
+        response.body.clear();
+        self.spare.push(response.body);
     }
 
     /// Sends one request and waits for its response.
@@ -233,14 +233,14 @@ impl Http2 {
     /// The connection failed, and the request's outcome is unknown.
     pub(super) async fn exchange(&mut self, request: Request<'_>) -> io::Result<Response> {
         let stream = self.send(request)?;
-        self.answer(stream).await
+        self.response(stream).await
     }
 
     /// Flushes the output and waits for the response on one stream. Other responses are discarded.
     ///
     /// # Errors
     /// As [`Http2::exchange`].
-    pub(super) async fn answer(&mut self, stream: u32) -> io::Result<Response> {
+    pub(super) async fn response(&mut self, stream: u32) -> io::Result<Response> {
         if let Err(error) = self.flush().await {
             // The frames that the server sent before closing decide the request's outcome.
             if !matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) {
@@ -248,9 +248,9 @@ impl Http2 {
             }
         }
         loop {
-            while let Some(answer) = self.next_answer()? {
-                if answer.stream == stream {
-                    return Ok(answer);
+            while let Some(response) = self.next_response()? {
+                if response.stream == stream {
+                    return Ok(response);
                 }
             }
             self.flush().await.ok();
@@ -270,7 +270,7 @@ impl Http2 {
             }
         }
         // No request is in flight, so no response is lost here.
-        while let Ok(Some(_)) = self.next_answer() {}
+        while let Ok(Some(_)) = self.next_response() {}
         !self.closed && self.last_stream.is_none()
     }
 
@@ -278,12 +278,12 @@ impl Http2 {
     ///
     /// # Errors
     /// The server sent invalid HTTP/2.
-    pub(super) fn next_answer(&mut self) -> io::Result<Option<Response>> {
+    pub(super) fn next_response(&mut self) -> io::Result<Option<Response>> {
         loop {
             if let Some(last) = self.last_stream
-                && let Some(place) = self.waiting.iter().position(|waiting| waiting.stream > last)
+                && let Some(index) = self.waiting.iter().position(|waiting| waiting.stream > last)
             {
-                return Ok(Some(self.take(place, StreamOutcome::Refused)));
+                return Ok(Some(self.take(index, StreamOutcome::Refused)));
             }
             let rest = &self.input[self.parsed..];
             if rest.len() < 9 {
@@ -301,8 +301,8 @@ impl Http2 {
             let stream = number(&rest[5..9]) & 0x7fff_ffff;
             let payload = self.parsed + 9..self.parsed + 9 + length;
             self.parsed += 9 + length;
-            if let Some(answer) = self.frame(kind, flags, stream, payload)? {
-                return Ok(Some(answer));
+            if let Some(response) = self.frame(kind, flags, stream, payload)? {
+                return Ok(Some(response));
             }
         }
     }
@@ -316,12 +316,12 @@ impl Http2 {
         payload: std::ops::Range<usize>,
     ) -> io::Result<Option<Response>> {
         let bytes = self.input.get(payload.clone()).ok_or_else(|| malformed("a frame"))?;
-        let place = self.waiting.iter().position(|waiting| waiting.stream == stream);
+        let index = self.waiting.iter().position(|waiting| waiting.stream == stream);
         match kind {
             DATA => {
                 self.received += payload.len() as u32;
-                if let Some(place) = place {
-                    self.waiting[place].body.extend_from_slice(unpadded(flags, bytes, 0)?);
+                if let Some(index) = index {
+                    self.waiting[index].body.extend_from_slice(unpadded(flags, bytes, 0)?);
                 }
                 if self.received >= RECEIVE_WINDOW_BYTES / 2 {
                     let grant = std::mem::take(&mut self.received).to_be_bytes();
@@ -331,10 +331,10 @@ impl Http2 {
             HEADERS => {
                 let priority = if flags & PRIORITY == 0 { 0 } else { 5 };
                 let status = hpack::status(unpadded(flags, bytes, priority)?);
-                if let Some(place) = place
-                    && self.waiting[place].status.is_none()
+                if let Some(index) = index
+                    && self.waiting[index].status.is_none()
                 {
-                    self.waiting[place].status = status;
+                    self.waiting[index].status = status;
                 }
             }
             // The rest of a header block whose first frame contained the status.
@@ -342,7 +342,7 @@ impl Http2 {
             RST_STREAM => {
                 let refused = bytes.len() == 4 && number(bytes) == REFUSED_STREAM;
                 let end = if refused { StreamOutcome::Refused } else { StreamOutcome::Broken };
-                return Ok(place.map(|place| self.take(place, end)));
+                return Ok(index.map(|index| self.take(index, end)));
             }
             SETTINGS if flags & ACK == 0 => frame(&mut self.output, SETTINGS, ACK, 0, &[]),
             PING if flags & ACK == 0 => {
@@ -357,16 +357,16 @@ impl Http2 {
         }
         if matches!(kind, DATA | HEADERS)
             && flags & END_STREAM != 0
-            && let Some(place) = place
+            && let Some(index) = index
         {
-            let status = self.waiting[place].status;
-            return Ok(Some(self.take(place, StreamOutcome::Answered(status))));
+            let status = self.waiting[index].status;
+            return Ok(Some(self.take(index, StreamOutcome::Completed(status))));
         }
         Ok(None)
     }
 
-    fn take(&mut self, place: usize, end: StreamOutcome) -> Response {
-        let PendingRequest { stream, body, .. } = self.waiting.swap_remove(place);
+    fn take(&mut self, index: usize, end: StreamOutcome) -> Response {
+        let PendingRequest { stream, body, .. } = self.waiting.swap_remove(index);
         Response { stream, end, body }
     }
 }

@@ -29,7 +29,9 @@ impl Issuer {
         let random = SystemRandom::new();
         let key = EcdsaKeyPair::generate_pkcs8(&ES256, &random)
             .ok()
-            .and_then(|made| EcdsaKeyPair::from_pkcs8(&ES256, made.as_ref(), &random).ok())
+            .and_then(|generated| {
+                EcdsaKeyPair::from_pkcs8(&ES256, generated.as_ref(), &random).ok()
+            })
             .ok_or_else(|| anyhow!("could not generate the issuer's key"))?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let url = format!("http://{}", listener.local_addr()?);

@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway::measure::CHANGE_BYTES;
 
-use super::cluster::fresh;
+use super::cluster::reset_directory;
 use super::journal::PRODUCERS;
 use super::sample::{Measured, Sample};
 use super::servers::{Servers, foreign, free_ports, wait_until};
@@ -18,7 +18,7 @@ use super::servers::{Servers, foreign, free_ports, wait_until};
 /// How long to publish before timing starts.
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Timeout for a response from the server.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Three servers that form a cluster.
 pub(super) struct JetStream {
@@ -35,7 +35,7 @@ impl JetStream {
     /// # Errors
     /// The servers don't start.
     pub(super) async fn start(binary: &Path, directory: &Path) -> anyhow::Result<Self> {
-        fresh(directory)?;
+        reset_directory(directory)?;
         let ports = free_ports(6)?;
         let routes: Vec<_> =
             ports[3..].iter().map(|port| format!("nats://127.0.0.1:{port}")).collect();
@@ -122,29 +122,29 @@ async fn publish(
 ) -> anyhow::Result<Measured> {
     let client = async_nats::connect(&url).await.context("could not connect to NATS")?;
     let context = ContextBuilder::new()
-        .timeout(ANSWER_TIMEOUT)
-        .ack_timeout(ANSWER_TIMEOUT)
+        .timeout(ACK_TIMEOUT)
+        .ack_timeout(ACK_TIMEOUT)
         .max_ack_inflight(in_flight * 2)
         .build(client);
     let mut measured = Measured::default();
-    let mut under_way = FuturesUnordered::new();
+    let mut pending_acks = FuturesUnordered::new();
     let mut payload = vec![0; CHANGE_BYTES];
     getrandom::fill(&mut payload).context("could not generate a payload")?;
     let mut number = 0u64;
     loop {
-        while under_way.len() < in_flight && start.elapsed() < load {
+        while pending_acks.len() < in_flight && start.elapsed() < load {
             number += 1;
             payload[..8].copy_from_slice(&number.to_be_bytes());
-            let began = Instant::now();
+            let started = Instant::now();
             let sent = context.publish(subject.clone(), payload.clone().into());
             let ack = sent.await.context("could not publish")?;
-            under_way.push(async move { (began, ack.await, Instant::now()) });
+            pending_acks.push(async move { (started, ack.await, Instant::now()) });
         }
-        let Some((began, ack, now)) = under_way.next().await else { return Ok(measured) };
+        let Some((started, ack, now)) = pending_acks.next().await else { return Ok(measured) };
         ack.context("a message was not acknowledged")?;
         measured.requests += 1;
-        if began >= start {
-            measured.latencies.push(now.duration_since(began));
+        if started >= start {
+            measured.latencies.push(now.duration_since(started));
         }
     }
 }

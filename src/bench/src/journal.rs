@@ -58,7 +58,7 @@ impl Journal {
         in_flight: usize,
         load: Duration,
     ) -> anyhow::Result<Sample> {
-        let order = Order {
+        let request = Order {
             number: self.next,
             producers: PRODUCERS,
             in_flight,
@@ -66,7 +66,7 @@ impl Journal {
                 .context("the load duration is too long")?,
             changes: None,
         };
-        self.carry_out(order).await
+        self.execute(request).await
     }
 
     /// Makes the leader append real changes to the journal, and waits until all are committed.
@@ -74,15 +74,15 @@ impl Journal {
     /// # Errors
     /// The leader could not append.
     pub(super) async fn write(&mut self, changes: Changes) -> anyhow::Result<()> {
-        self.carry_out(Order { number: self.next, changes: Some(changes), ..Order::default() })
+        self.execute(Order { number: self.next, changes: Some(changes), ..Order::default() })
             .await
             .map(drop)
     }
 
-    async fn carry_out(&mut self, order: Order) -> anyhow::Result<Sample> {
+    async fn execute(&mut self, request: Order) -> anyhow::Result<Sample> {
         self.next += 1;
-        order.place(&self.orders)?;
-        let result = order.result_file(&self.orders);
+        request.place(&self.orders)?;
+        let result = request.result_file(&self.orders);
         let text = wait_until(&mut self.cluster.servers, "the leader to append", || async {
             std::fs::read(&result).ok()
         })

@@ -78,8 +78,8 @@ async fn all_clients(load: &Load) -> anyhow::Result<Measured> {
     let connections = if load.http1 { load.clients } else { load.clients.min(CONNECTIONS_MAX) };
     let devices = match load.keys {
         Keys::Devices { issuer, .. } => {
-            let whole = WARM_UP.min(load.duration) + load.duration;
-            Some(Arc::new(Devices::prepare(load.keys, issuer, load.clients, whole)))
+            let total = WARM_UP.min(load.duration) + load.duration;
+            Some(Arc::new(Devices::prepare(load.keys, issuer, load.clients, total)))
         }
         _ => None,
     };
@@ -91,9 +91,9 @@ async fn all_clients(load: &Load) -> anyhow::Result<Measured> {
         let mut part = Part { load, devices, start, measured: Measured::default() };
         tasks.push(tokio::spawn(async move {
             let done = if part.load.http1 {
-                part.one_by_one(&host, clients[0]).await
+                part.drive_http1(&host, clients[0]).await
             } else {
-                part.together(&host, &clients).await
+                part.drive_http2(&host, &clients).await
             };
             done.map(|()| part.measured)
                 .with_context(|| format!("could not run the load on {host}"))
@@ -120,40 +120,40 @@ struct Client {
     number: usize,
     requests: u64,
     stream: u32,
-    began: Instant,
+    started: Instant,
 }
 
 impl Part {
     /// Drives all clients of one HTTP/2 connection.
-    async fn together(&mut self, host: &str, clients: &[usize]) -> io::Result<()> {
+    async fn drive_http2(&mut self, host: &str, clients: &[usize]) -> io::Result<()> {
         let mut connection = Http2::open(host, false).await?;
         let mut key = String::new();
-        let mut busy: Vec<Client> = clients
+        let mut active: Vec<Client> = clients
             .iter()
-            .map(|&number| Client { number, requests: 0, stream: 0, began: Instant::now() })
+            .map(|&number| Client { number, requests: 0, stream: 0, started: Instant::now() })
             .collect();
-        for client in &mut busy {
+        for client in &mut active {
             client.stream = self.send(&mut connection, &mut key, client)?;
         }
         loop {
-            while let Some(answer) = connection.next_answer()? {
+            while let Some(response) = connection.next_response()? {
                 let now = Instant::now();
-                let Some(place) = busy.iter().position(|client| client.stream == answer.stream)
+                let Some(index) = active.iter().position(|client| client.stream == response.stream)
                 else {
                     continue;
                 };
-                let client = &mut busy[place];
-                self.note(client.began, now, answer.is_ok());
-                connection.recycle(answer);
+                let client = &mut active[index];
+                self.record(client.started, now, response.is_ok());
+                connection.recycle(response);
                 if now >= self.start + self.load.duration {
-                    busy.swap_remove(place);
+                    active.swap_remove(index);
                     continue;
                 }
                 client.requests += 1;
-                client.began = now;
+                client.started = now;
                 client.stream = self.send(&mut connection, &mut key, client)?;
             }
-            if busy.is_empty() {
+            if active.is_empty() {
                 return Ok(());
             }
             connection.flush().await?;
@@ -172,28 +172,28 @@ impl Part {
     }
 
     /// Drives one client over an HTTP/1.1 connection.
-    async fn one_by_one(&mut self, host: &str, client: usize) -> io::Result<()> {
+    async fn drive_http1(&mut self, host: &str, client: usize) -> io::Result<()> {
         let mut connection = Connection::open(host).await?;
         let (mut key, mut number) = (String::new(), 0);
         loop {
-            let began = Instant::now();
-            if began >= self.start + self.load.duration {
+            let started = Instant::now();
+            if started >= self.start + self.load.duration {
                 return Ok(());
             }
             self.load.keys.write(&mut key, client, number);
             let (method, path, body) = Protocol::gateway_request(self.load.workload, &key, number);
             let status = connection.send(method.name(), &path, &body).await?;
-            self.note(began, Instant::now(), status == 200);
+            self.record(started, Instant::now(), status == 200);
             number += 1;
         }
     }
 
-    fn note(&mut self, began: Instant, now: Instant, ok: bool) {
+    fn record(&mut self, started: Instant, now: Instant, ok: bool) {
         self.measured.requests += 1;
         if !ok {
             self.measured.failed += 1;
-        } else if began >= self.start {
-            self.measured.latencies.push(now.duration_since(began));
+        } else if started >= self.start {
+            self.measured.latencies.push(now.duration_since(started));
         }
     }
 }
@@ -212,7 +212,7 @@ pub(super) async fn create_records(
     for number in 0..CONNECTIONS_MAX {
         let records = (number..count).step_by(CONNECTIONS_MAX).collect();
         let host = hosts[number % hosts.len()].clone();
-        let mut creator = Creator { records, under_way: Vec::new(), name, value_bytes };
+        let mut creator = Creator { records, in_flight: Vec::new(), name, value_bytes };
         tasks.push(tokio::spawn(async move { creator.run(&host).await }));
     }
     for task in tasks {
@@ -226,7 +226,7 @@ struct Creator {
     /// Records that haven't been sent yet, or must be retried.
     records: VecDeque<usize>,
     /// Streams and their records.
-    under_way: Vec<(u32, usize)>,
+    in_flight: Vec<(u32, usize)>,
     name: fn(usize) -> String,
     value_bytes: usize,
 }
@@ -235,38 +235,38 @@ impl Creator {
     async fn run(&mut self, host: &str) -> anyhow::Result<()> {
         let mut connection = Http2::open(host, true).await?;
         loop {
-            while self.under_way.len() < CONNECTIONS_MAX
+            while self.in_flight.len() < CONNECTIONS_MAX
                 && let Some(record) = self.records.pop_front()
             {
                 let (name, bytes) = ((self.name)(record), self.value_bytes);
                 let body = format!(r#"{{"org_id":"{name}","display_name":"{record:0bytes$}"}}"#);
                 let (path, body) = ("/orgs", body.as_bytes());
                 let request = Request { method: Method::Post, path, grpc: false, body };
-                self.under_way.push((connection.send(request)?, record));
+                self.in_flight.push((connection.send(request)?, record));
             }
-            if self.under_way.is_empty() {
+            if self.in_flight.is_empty() {
                 return Ok(());
             }
             connection.flush().await?;
             connection.fill().await?;
             let mut wait = false;
-            while let Some(answer) = connection.next_answer()? {
-                let place = self.under_way.iter().position(|sent| sent.0 == answer.stream);
-                let Some(place) = place else { continue };
-                let (_, record) = self.under_way.swap_remove(place);
-                match answer.end {
+            while let Some(response) = connection.next_response()? {
+                let index = self.in_flight.iter().position(|sent| sent.0 == response.stream);
+                let Some(index) = index else { continue };
+                let (_, record) = self.in_flight.swap_remove(index);
+                match response.end {
                     // 409 means that an earlier attempt with an unknown outcome already created it.
-                    StreamOutcome::Answered(Some(201 | 409)) => {}
-                    StreamOutcome::Answered(Some(429 | 503 | 504)) => {
+                    StreamOutcome::Completed(Some(201 | 409)) => {}
+                    StreamOutcome::Completed(Some(429 | 503 | 504)) => {
                         self.records.push_back(record);
                         wait = true;
                     }
                     other => anyhow::bail!(
                         "POST /orgs failed with {other:?}: {}",
-                        String::from_utf8_lossy(&answer.body)
+                        String::from_utf8_lossy(&response.body)
                     ),
                 }
-                connection.recycle(answer);
+                connection.recycle(response);
             }
             if wait {
                 tokio::time::sleep(RETRY_DELAY).await;

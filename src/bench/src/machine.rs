@@ -12,8 +12,8 @@ pub(super) fn cpu_seconds(pid: u32) -> f64 {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     // The process name may contain anything, so the fields are counted from its closing parenthesis.
     let Some((_, fields)) = stat.rsplit_once(')') else { return 0.0 };
-    let ticks = |place: usize| -> f64 {
-        fields.split_whitespace().nth(place).and_then(|field| field.parse().ok()).unwrap_or(0.0)
+    let ticks = |index: usize| -> f64 {
+        fields.split_whitespace().nth(index).and_then(|field| field.parse().ok()).unwrap_or(0.0)
     };
     (ticks(11) + ticks(12)) / TICKS_PER_SECOND
 }

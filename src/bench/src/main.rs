@@ -169,7 +169,7 @@ const FEW_RECORDS: usize = 10_000;
 const REST: Duration = Duration::from_secs(10);
 
 impl BenchArguments {
-    fn amounts(&self) -> RunParameters {
+    fn parameters(&self) -> RunParameters {
         if self.quick {
             let sizes = growth::Sizes { few: 20, many: 200, rest: Duration::ZERO };
             let load = Duration::from_millis(200);

@@ -29,9 +29,9 @@ use super::sample::median;
 use super::servers::free_ports;
 
 /// Interval at which memory and progress are polled.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of in-flight changes while the hour's changes are written at full speed.
-const UNDER_WAY_MAX: usize = 2_000;
+const IN_FLIGHT_MAX: usize = 2_000;
 /// Maximum cost of a change after an hour, relative to the first minute.
 const GROWTH_MAX: f64 = 1.1;
 /// Units and sensors that the hour's changes are about.
@@ -95,30 +95,34 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
     arguments.run_suite("mesh", async |directory| measure(arguments, directory).await).await
 }
 
-async fn returning_rows(amounts: MeshParameters, directory: &Path) -> anyhow::Result<Vec<Value>> {
+async fn reconnection_rows(
+    parameters: MeshParameters,
+    directory: &Path,
+) -> anyhow::Result<Vec<Value>> {
     let mut returns = Vec::new();
-    for round in 0..amounts.rounds {
-        eprintln!("round {} of {}: reconnecting node", round + 1, amounts.rounds);
-        returns.push(comes_back(amounts, &directory.join(format!("return-{round}"))).await?);
+    for round in 0..parameters.rounds {
+        eprintln!("round {} of {}: reconnecting node", round + 1, parameters.rounds);
+        returns.push(reconnect(parameters, &directory.join(format!("return-{round}"))).await?);
     }
     let all = |pick: fn(&Reconnection) -> f64| returns.iter().map(pick).collect::<Vec<f64>>();
-    let (ours, theirs) = (all(|way| way.documents_per_second), all(|way| way.second_per_second));
+    let (ours, theirs) =
+        (all(|round| round.documents_per_second), all(|round| round.second_per_second));
     Ok(vec![
         row("mesh/returning-node", "documents/s", &ours, &theirs, None)?,
         row(
             "mesh/returning-node/memory",
             "MiB",
-            &all(|way| way.gateway_mib),
-            &all(|way| way.node_mib),
+            &all(|round| round.gateway_mib),
+            &all(|round| round.node_mib),
             None,
         )?,
     ])
 }
 
 async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result<Vec<Value>> {
-    let (amounts, mut rows) = (MeshParameters::of(arguments), Vec::new());
+    let (parameters, mut rows) = (MeshParameters::of(arguments), Vec::new());
     if arguments.wants("mesh/returning-node/memory") {
-        rows = returning_rows(amounts, directory).await?;
+        rows = reconnection_rows(parameters, directory).await?;
     }
     for (name, habits) in [
         ("mesh/hour/gentle", Habits::Gentle),
@@ -131,34 +135,34 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
             continue;
         }
         eprintln!("{name}: an hour of changes");
-        let [first, last] = hour(amounts, &directory.join("hour"), habits).await?;
+        let [first, last] = hour(parameters, &directory.join("hour"), habits).await?;
         rows.push(row(name, "µs", &[last], &[first], Some(GROWTH_MAX))?);
     }
     Ok(rows)
 }
 
-/// Prints a row and returns it. `most` is the maximum allowed ratio of our value to the baseline.
+/// Prints a row and returns it. `ratio_max` is the maximum allowed ratio of our value to the baseline.
 fn row(
     name: &str,
     unit: &str,
     ours: &[f64],
     theirs: &[f64],
-    most: Option<f64>,
+    ratio_max: Option<f64>,
 ) -> anyhow::Result<Value> {
     let middle = median(ours).context("nothing was measured")?;
-    let beside = median(theirs).context("no baseline was measured")?;
-    let ratio = middle / beside;
-    let met = most.map(|most| ratio <= most);
+    let baseline = median(theirs).context("no baseline was measured")?;
+    let ratio = middle / baseline;
+    let met = ratio_max.map(|ratio_max| ratio <= ratio_max);
     write(&format!(
-        "{name:<28} {middle:>10.1} {unit:<12} baseline {beside:>10.1}  {ratio:>6.2}x\n"
+        "{name:<28} {middle:>10.1} {unit:<12} baseline {baseline:>10.1}  {ratio:>6.2}x\n"
     ))?;
     Ok(json!({
         "name": name,
         "unit": unit,
         "ours": middle,
-        "theirs": beside,
+        "theirs": baseline,
         "ratio": ratio,
-        "target": most,
+        "target": ratio_max,
         "met": met,
         "values": { "ours": ours, "theirs": theirs },
     }))
@@ -180,26 +184,26 @@ async fn start(
     Ok((cluster, credentials, node))
 }
 
-async fn comes_back(amounts: MeshParameters, directory: &Path) -> anyhow::Result<Reconnection> {
+async fn reconnect(parameters: MeshParameters, directory: &Path) -> anyhow::Result<Reconnection> {
     let habits = Habits::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
     let (mut cluster, credentials, mut node) = start(directory, habits).await?;
     node.set_online(false).await?;
-    let mut way = DeliveryTracker::new(directory.join("sinks"));
-    way.write_new(&node, "messages", amounts.documents)?;
+    let mut tracker = DeliveryTracker::new(directory.join("sinks"));
+    tracker.write_new(&node, "messages", parameters.documents)?;
 
-    let pids: Vec<u32> = (0..3).filter_map(|place| cluster.servers.pid(place)).collect();
+    let pids: Vec<u32> = (0..3).filter_map(|index| cluster.servers.pid(index)).collect();
     let gateway = || pids.iter().filter_map(|pid| machine::resident_mib(*pid)).fold(0.0, f64::max);
     let itself = || machine::resident_mib(std::process::id()).unwrap_or(0.0);
     let (gateway_before, node_before) = (gateway(), itself());
-    let (mut gateway_most, mut node_most) = (gateway_before, node_before);
+    let (mut gateway_peak, mut node_peak) = (gateway_before, node_before);
     node.set_online(true).await?;
     connected(&mut cluster, &node).await?;
-    way.begin_now();
-    while way.goes_on()? {
-        (gateway_most, node_most) = (gateway_most.max(gateway()), node_most.max(itself()));
-        sleep(LOOK_INTERVAL).await;
+    tracker.reset_clock();
+    while tracker.has_in_flight()? {
+        (gateway_peak, node_peak) = (gateway_peak.max(gateway()), node_peak.max(itself()));
+        sleep(POLL_INTERVAL).await;
     }
-    let arrived = way.drained().await?;
+    let arrived = tracker.drained().await?;
     anyhow::ensure!(arrived.failed == 0, "{} documents never arrived", arrived.failed);
     // Stop the cluster, so that it doesn't compete with the second node for CPU.
     drop(cluster);
@@ -209,71 +213,72 @@ async fn comes_back(amounts: MeshParameters, directory: &Path) -> anyhow::Result
     config.peers = vec![node.address()];
     config.habits = habits;
     let second = MeshNode::start(config).await.context("could not start a second mesh node")?;
-    let began = Instant::now();
-    while second.status().documents < amounts.documents && began.elapsed() < amounts.second {
-        sleep(LOOK_INTERVAL).await;
+    let started = Instant::now();
+    while second.status().documents < parameters.documents && started.elapsed() < parameters.second
+    {
+        sleep(POLL_INTERVAL).await;
     }
-    let second_per_second = second.status().documents as f64 / began.elapsed().as_secs_f64();
+    let second_per_second = second.status().documents as f64 / started.elapsed().as_secs_f64();
     second.stop().await;
     node.stop().await;
     Ok(Reconnection {
         documents_per_second: arrived.value,
         second_per_second,
-        gateway_mib: gateway_most - gateway_before,
-        node_mib: node_most - node_before,
+        gateway_mib: gateway_peak - gateway_before,
+        node_mib: node_peak - node_before,
     })
 }
 
 /// Returns the CPU time per change in µs, summed over all nodes: in the first minute, and after an hour's
 /// changes.
 async fn hour(
-    amounts: MeshParameters,
+    parameters: MeshParameters,
     directory: &Path,
     habits: Habits,
 ) -> anyhow::Result<[f64; 2]> {
     let (mut cluster, _, node) = start(directory, habits).await?;
     let workload = Workload {
         seed: 1,
-        writes_per_second: amounts.changes_per_second,
+        writes_per_second: parameters.changes_per_second,
         units: UNITS,
         prefix: "unit".to_owned(),
     };
     let mut changes = workload.changes();
-    let mut way = DeliveryTracker::new(directory.join("sinks"));
+    let mut tracker = DeliveryTracker::new(directory.join("sinks"));
     // Warm up, so that one-time work such as filling the first tables is excluded from both measurements.
-    minute(amounts, &mut cluster, &node, &mut changes, &mut way).await?;
-    let first = minute(amounts, &mut cluster, &node, &mut changes, &mut way).await?;
+    minute(parameters, &mut cluster, &node, &mut changes, &mut tracker).await?;
+    let first = minute(parameters, &mut cluster, &node, &mut changes, &mut tracker).await?;
     let mut written = 0;
-    while written < amounts.hour {
-        for change in changes.by_ref().take(UNDER_WAY_MAX.min(amounts.hour - written)) {
+    while written < parameters.hour {
+        for change in changes.by_ref().take(IN_FLIGHT_MAX.min(parameters.hour - written)) {
             write_change(&node, &change);
         }
-        written += UNDER_WAY_MAX;
-        all_arrived(&node, &mut way).await?;
+        written += IN_FLIGHT_MAX;
+        wait_for_marker(&node, &mut tracker).await?;
     }
-    let last = minute(amounts, &mut cluster, &node, &mut changes, &mut way).await?;
+    let last = minute(parameters, &mut cluster, &node, &mut changes, &mut tracker).await?;
     node.stop().await;
     Ok([first, last])
 }
 
 /// Writes at the given rate for one window, and returns the gateway nodes' CPU time per change, in µs.
 async fn minute(
-    amounts: MeshParameters,
+    parameters: MeshParameters,
     cluster: &mut Cluster,
     node: &MeshNode,
     changes: &mut Changes,
-    way: &mut DeliveryTracker,
+    tracker: &mut DeliveryTracker,
 ) -> anyhow::Result<f64> {
-    all_arrived(node, way).await?;
-    let (before, began) = (cluster.servers.cpu_seconds(), Instant::now());
-    let mut ticks = interval(Duration::from_secs(1) / amounts.changes_per_second);
+    wait_for_marker(node, tracker).await?;
+    let (before, started) = (cluster.servers.cpu_seconds(), Instant::now());
+    let mut ticks = interval(Duration::from_secs(1) / parameters.changes_per_second);
     let mut written = 0_u32;
-    while began.elapsed() < amounts.minute {
+    while started.elapsed() < parameters.minute {
         ticks.tick().await;
         changes.next().iter().for_each(|change| write_change(node, change));
         written += 1;
     }
-    all_arrived(node, way).await?;
+    wait_for_marker(node, tracker).await?;
     cluster.servers.check()?;
     Ok((cluster.servers.cpu_seconds() - before) * 1e6 / f64::from(written))
 }
@@ -284,10 +289,10 @@ fn write_change(node: &MeshNode, change: &Change) {
 }
 
 /// Writes a marker and waits until the sink has the marker. Earlier changes, or newer states, have arrived by then.
-async fn all_arrived(node: &MeshNode, way: &mut DeliveryTracker) -> anyhow::Result<()> {
-    way.write_new(node, "marks", 1)?;
-    way.begin_now();
-    let arrived = way.drained().await?;
+async fn wait_for_marker(node: &MeshNode, tracker: &mut DeliveryTracker) -> anyhow::Result<()> {
+    tracker.write_new(node, "marks", 1)?;
+    tracker.reset_clock();
+    let arrived = tracker.drained().await?;
     anyhow::ensure!(arrived.failed == 0, "changes stopped arriving");
     Ok(())
 }

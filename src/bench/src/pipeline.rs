@@ -25,13 +25,13 @@ const TEXT_BYTES: usize = 512;
 /// Number of changes written before the writer checks for deliveries.
 const BURST: usize = 100;
 /// Interval between polls of the sink's files.
-const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Maximum number of in-flight changes. At the limit the writer waits, as the mesh would.
 const UNDELIVERED_MAX: usize = 20_000;
 /// Number of pending changes per document when the node reconnects.
 const BACKLOG: usize = 50;
 /// Timeout for the last changes to arrive.
-const DRAIN_LIMIT: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The measurements of the pipeline from a mesh node to a file sink.
 pub(super) struct Samples {
@@ -57,22 +57,22 @@ pub(super) async fn measure(
     let mut node = MeshNode::start(config).await.context("could not start the mesh node")?;
     connected(nodes, &node).await?;
 
-    let mut way = DeliveryTracker::new(directory.join("sinks"));
-    while way.began.elapsed() < load {
-        if way.written.len() < UNDELIVERED_MAX {
-            way.write(&node, "messages", BURST)?;
+    let mut tracker = DeliveryTracker::new(directory.join("sinks"));
+    while tracker.started.elapsed() < load {
+        if tracker.written.len() < UNDELIVERED_MAX {
+            tracker.write(&node, "messages", BURST)?;
         }
-        way.look()?;
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tracker.poll()?;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let stream = way.drained().await?;
+    let stream = tracker.drained().await?;
 
     node.set_online(false).await?;
-    way.write(&node, "backlog", DOCUMENTS * BACKLOG)?;
+    tracker.write(&node, "backlog", DOCUMENTS * BACKLOG)?;
     node.set_online(true).await?;
     connected(nodes, &node).await?;
-    way.begin_now();
-    let backlog = way.drained().await?;
+    tracker.reset_clock();
+    let backlog = tracker.drained().await?;
     node.stop().await;
     Ok(Samples { stream, backlog })
 }
@@ -93,7 +93,7 @@ pub(super) struct DeliveryTracker {
     tail: Tail,
     text: String,
     steps: usize,
-    began: Instant,
+    started: Instant,
     /// When the newest change arrived.
     last: Instant,
     /// The start time of each in-flight change, by hash.
@@ -109,7 +109,7 @@ impl DeliveryTracker {
             tail: Tail::new(sinks),
             text: "x".repeat(TEXT_BYTES),
             steps: 0,
-            began: now,
+            started: now,
             last: now,
             written: HashMap::new(),
             latencies: Vec::new(),
@@ -159,20 +159,20 @@ impl DeliveryTracker {
     ///
     /// # Errors
     /// The sink's files can't be read.
-    pub(super) fn goes_on(&mut self) -> anyhow::Result<bool> {
-        self.look()?;
-        Ok(!self.written.is_empty() && self.last.elapsed() < DRAIN_LIMIT)
+    pub(super) fn has_in_flight(&mut self) -> anyhow::Result<bool> {
+        self.poll()?;
+        Ok(!self.written.is_empty() && self.last.elapsed() < DRAIN_TIMEOUT)
     }
 
     /// Resets the start time of the measurement, and of all in-flight changes, to now.
-    pub(super) fn begin_now(&mut self) {
-        self.began = Instant::now();
-        self.last = self.began;
-        self.written.values_mut().for_each(|since| *since = self.began);
+    pub(super) fn reset_clock(&mut self) {
+        self.started = Instant::now();
+        self.last = self.started;
+        self.written.values_mut().for_each(|since| *since = self.started);
     }
 
     /// Records the changes that have arrived.
-    fn look(&mut self) -> anyhow::Result<()> {
+    fn poll(&mut self) -> anyhow::Result<()> {
         for line in self.tail.lines()? {
             let event: Value = serde_json::from_slice(&line).context("a line is not valid JSON")?;
             let hash = event["change_hash"].as_str().unwrap_or_default();
@@ -189,15 +189,15 @@ impl DeliveryTracker {
     /// # Errors
     /// The sink's files can't be read.
     pub(super) async fn drained(&mut self) -> anyhow::Result<Sample> {
-        while self.goes_on()? {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+        while self.has_in_flight()? {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let latencies = std::mem::take(&mut self.latencies);
         let measured = Measured {
             requests: latencies.len() as u64,
             latencies,
             failed: std::mem::take(&mut self.written).len() as u64,
-            seconds: self.last.duration_since(self.began).as_secs_f64(),
+            seconds: self.last.duration_since(self.started).as_secs_f64(),
         };
         Ok(measured.sample())
     }
@@ -221,8 +221,8 @@ pub(super) async fn prepare(nodes: &mut Cluster, bind: SocketAddr) -> anyhow::Re
     }
     let mut connection = Connection::open(&nodes.hosts[0]).await?;
     let status = connection.send("GET", "/orgs/mesh/formations/field/credentials", "").await?;
-    let answer: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
-    let Some(text) = answer["credentials"].as_str().filter(|_| status == 200) else {
+    let response: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
+    let Some(text) = response["credentials"].as_str().filter(|_| status == 200) else {
         bail!("reading the formation's credentials returned {status}");
     };
     let bytes = STANDARD.decode(text).context("the credentials are not base64")?;
@@ -258,9 +258,9 @@ impl Tail {
                 let mut bytes = Vec::new();
                 file.read_to_end(&mut bytes)?;
                 for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-                    if let Some(whole) = line.strip_suffix(b"\n") {
+                    if let Some(complete) = line.strip_suffix(b"\n") {
                         *from += line.len() as u64;
-                        lines.push(whole.to_vec());
+                        lines.push(complete.to_vec());
                     }
                 }
             }

@@ -203,9 +203,9 @@ fn gaps(run: &Run) -> String {
             let text = format!("{}", (value * 1e6).round() / 1e6);
             drawing.text((x(value), bottom + 14.0), 10.0, Anchor::Middle, &text);
         }
-        for (value, words) in &limits {
+        for (value, describe) in &limits {
             drawing.dashed((x(*value), top + 8.0), (x(*value), bottom), TARGET);
-            drawing.styled((x(*value), top + 4.0), 10.0, Anchor::Middle, TARGET, words);
+            drawing.styled((x(*value), top + 4.0), 10.0, Anchor::Middle, TARGET, describe);
         }
         for (place, side) in row.sides.iter().enumerate() {
             let middle = top + 12.0 + (place as f64 + 0.5) * LINE;
@@ -245,7 +245,7 @@ fn limits(row: &Outcome) -> Vec<(f64, String)> {
                     | suite::Check::MaxAtMost(..)
             )
         })
-        .map(|check| (check.limit(), check.words()))
+        .map(|check| (check.limit(), check.describe()))
         .collect()
 }
 

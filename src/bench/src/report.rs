@@ -138,13 +138,13 @@ impl Report {
         let ours = sides.iter().find(|side| side.name == OURS);
         let better = |a: &&Side, b: &&Side| {
             let order = a.median.unwrap_or(f64::NAN).total_cmp(&b.median.unwrap_or(f64::NAN));
-            if spec.more_is_better { order } else { order.reverse() }
+            if spec.higher_is_better { order } else { order.reverse() }
         };
         let theirs = sides.iter().filter(|side| side.name != OURS).max_by(better);
         let missing: Vec<String> = self
             .missing
             .iter()
-            .filter(|(opponent, _)| *opponent == spec.opponent)
+            .filter(|(baseline, _)| *baseline == spec.baseline)
             .map(|(_, name)| name.clone())
             .collect();
         let samples = |side: Option<&Side>| side.and_then(|side| row.sides.get(&side.name));
@@ -153,7 +153,7 @@ impl Report {
         let checks: Vec<Verdict> =
             spec.checks.iter().map(|check| check.verdict(ours, theirs, &ratios)).collect();
         let target = (!spec.checks.is_empty())
-            .then(|| spec.checks.iter().map(Check::words).collect::<Vec<_>>().join(", "));
+            .then(|| spec.checks.iter().map(Check::describe).collect::<Vec<_>>().join(", "));
         let met =
             target.is_some().then(|| missing.is_empty() && checks.iter().all(|check| check.met));
         let value = |side: Option<&Side>| side.and_then(|side| side.median);
@@ -268,7 +268,7 @@ impl Check {
             }
         };
         Verdict {
-            what: self.words(),
+            what: self.describe(),
             value,
             met: value.is_some_and(|value| met(value, self.limit())),
         }

@@ -34,20 +34,20 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
     }
     let data = arguments.data_directory();
     std::fs::create_dir_all(&data)?;
-    let opponents = if arguments.alone {
-        Baselines::nobody()
+    let baselines = if arguments.alone {
+        Baselines::none()
     } else {
         Baselines::find(&arguments.etcd, arguments.nats_server.as_deref())
     };
-    for (_, name) in &opponents.missing {
+    for (_, name) in &baselines.missing {
         eprintln!(
             "{name} is not installed (.ci/bench installs it): its rows can't meet their targets"
         );
     }
-    let report = Report::new(opponents.missing.clone());
-    let amounts = arguments.amounts();
-    let mut bench = Bench { arguments, amounts, opponents, data, report, failures: Vec::new() };
-    for round in 0..bench.amounts.rounds {
+    let report = Report::new(baselines.missing.clone());
+    let parameters = arguments.parameters();
+    let mut bench = Bench { arguments, parameters, baselines, data, report, failures: Vec::new() };
+    for round in 0..bench.parameters.rounds {
         bench.round(round).await;
     }
     bench.large_state().await;
@@ -57,8 +57,8 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
 
 struct Bench {
     arguments: BenchArguments,
-    amounts: RunParameters,
-    opponents: Baselines,
+    parameters: RunParameters,
+    baselines: Baselines,
     data: PathBuf,
     report: Report,
     failures: Vec<String>,
@@ -71,7 +71,7 @@ impl Bench {
             let mut sides = self.start_sides(round).await;
             let rows: Vec<_> = self.throughput().collect();
             for (number, row) in rows.into_iter().enumerate() {
-                self.say(round, row.name);
+                self.print_progress(round, row.name);
                 self.throughput_row(row, &mut sides, round, number).await;
             }
             let first = round % sides.len().max(1);
@@ -79,29 +79,29 @@ impl Bench {
             // Rows that stop nodes come last. Each side starts after the previous side's nodes have exited.
             for side in sides {
                 let name = side.name.clone();
-                self.say(round, &name);
+                self.print_progress(round, &name);
                 let measured = self.alone(side, round).await;
-                self.note_failure(&name, measured);
+                self.record_failure(&name, measured);
             }
         }
         let wanted: Vec<_> =
             suite::JOURNAL.into_iter().filter(|row| self.arguments.wants(row.0)).collect();
         if !wanted.is_empty() {
-            self.say(round, "journal");
+            self.print_progress(round, "journal");
             let measured = self.journal(&wanted, round).await;
-            self.note_failure("journal", measured);
+            self.record_failure("journal", measured);
         }
     }
 
     async fn start_sides(&mut self, round: usize) -> Vec<Side> {
-        self.say(round, "starting the nodes of all sides");
+        self.print_progress(round, "starting the nodes of all sides");
         let registers = self.throughput().map(|row| row.clients).max().unwrap_or(0).max(64);
         let mut sides = Vec::new();
-        let opponents = self.opponents.etcd.clone();
-        for opponent in std::iter::once(None).chain(opponents.iter().map(Some)) {
-            match Side::start(opponent, &self.data, registers).await {
+        let baselines = self.baselines.etcd.clone();
+        for baseline in std::iter::once(None).chain(baselines.iter().map(Some)) {
+            match Side::start(baseline, &self.data, registers).await {
                 Ok(side) => sides.push(side),
-                Err(error) => self.note_failure(sides::name(opponent), Err(error)),
+                Err(error) => self.record_failure(sides::name(baseline), Err(error)),
             }
         }
         sides
@@ -118,17 +118,20 @@ impl Bench {
         let count = sides.len();
         let mut failed = Vec::new();
         for turn in 0..count {
-            let place = (round + number + turn) % count;
-            if row.http1 && sides[place].name != OURS {
+            let index = (round + number + turn) % count;
+            if row.http1 && sides[index].name != OURS {
                 continue;
             }
-            sides::rest(&sides.iter().map(|side| &side.cluster.servers).collect::<Vec<_>>()).await;
-            let side = &mut sides[place];
-            match side.measure(row, self.amounts.load).await {
+            sides::wait_until_idle(
+                &sides.iter().map(|side| &side.cluster.servers).collect::<Vec<_>>(),
+            )
+            .await;
+            let side = &mut sides[index];
+            match side.measure(row, self.parameters.load).await {
                 Ok(sample) => self.report.add(row.name, &side.name, round, sample),
                 Err(error) => {
                     failed.push(side.name.clone());
-                    self.note_failure(&side.name, Err(error));
+                    self.record_failure(&side.name, Err(error));
                 }
             }
         }
@@ -151,7 +154,7 @@ impl Bench {
         let wants_mesh =
             [suite::MESH, suite::MESH_BACKLOG].iter().any(|name| self.arguments.wants(name));
         if name == OURS && wants_mesh {
-            let samples = pipeline::measure(&mut cluster, &directory, self.amounts.load).await?;
+            let samples = pipeline::measure(&mut cluster, &directory, self.parameters.load).await?;
             self.report.add(suite::MESH, &name, round, samples.stream);
             self.report.add(suite::MESH_BACKLOG, &name, round, samples.backlog);
         }
@@ -159,7 +162,7 @@ impl Bench {
             self.handover(&mut cluster, &directory, round).await?;
         }
         if self.arguments.wants(suite::FAILOVER) {
-            for gap in failover::measure(&mut cluster, self.amounts.kills).await? {
+            for gap in failover::measure(&mut cluster, self.parameters.kills).await? {
                 self.report.add(suite::FAILOVER, &name, round, Sample::of(gap));
             }
         }
@@ -172,11 +175,11 @@ impl Bench {
         directory: &Path,
         round: usize,
     ) -> anyhow::Result<()> {
-        let undisturbed = self.amounts.load * UNDISTURBED_LOADS;
+        let undisturbed = self.parameters.load * UNDISTURBED_LOADS;
         let result =
-            handover::measure(cluster, directory, self.amounts.changes, undisturbed).await?;
-        for (place, gap) in result.gaps_ms.iter().enumerate() {
-            let failed = if place == 0 { result.failed } else { 0 };
+            handover::measure(cluster, directory, self.parameters.changes, undisturbed).await?;
+        for (index, gap) in result.gaps_ms.iter().enumerate() {
+            let failed = if index == 0 { result.failed } else { 0 };
             self.report.add(suite::HANDOVER, OURS, round, Sample { failed, ..Sample::of(*gap) });
         }
         let slowest = result.slowest_ms.iter().copied().fold(0.0, f64::max);
@@ -201,9 +204,9 @@ impl Bench {
         rows: &[(&'static str, usize)],
         round: usize,
     ) -> anyhow::Result<()> {
-        let load = self.amounts.load;
+        let load = self.parameters.load;
         let mut ours = Journal::start(&self.data.join("journal")).await?;
-        let mut theirs = match &self.opponents.nats {
+        let mut theirs = match &self.baselines.nats {
             Some(program) => {
                 let nodes = JetStream::start(&program.binary, &self.data.join("jetstream")).await?;
                 Some((program.name.clone(), nodes))
@@ -214,7 +217,7 @@ impl Bench {
             for turn in 0..2 {
                 let mut servers = vec![ours.servers()];
                 servers.extend(theirs.iter().map(|(_, nodes)| nodes.servers()));
-                sides::rest(&servers).await;
+                sides::wait_until_idle(&servers).await;
                 if (round + number + turn).is_multiple_of(2) {
                     let sample = ours.measure(*in_flight, load).await?;
                     self.report.add(row, OURS, round, sample);
@@ -233,18 +236,18 @@ impl Bench {
         if !rows.iter().any(|name| self.arguments.wants(name)) {
             return;
         }
-        let RunParameters { sizes, rounds, load, .. } = self.amounts;
+        let RunParameters { sizes, rounds, load, .. } = self.parameters;
         eprintln!("large state: {} records", sizes.many);
         let directory = self.data.join("large");
         let measured = growth::measure(&directory, sizes, rounds, load).await;
         match measured {
-            Err(error) => self.note_failure("large state", Err(error)),
+            Err(error) => self.record_failure("large state", Err(error)),
             Ok(growth) => self.add_growth(growth),
         }
     }
 
     fn add_growth(&mut self, growth: growth::Growth) {
-        let sizes = self.amounts.sizes;
+        let sizes = self.parameters.sizes;
         for (row, values) in [
             (suite::RESTART, growth.ready_after_stop),
             (suite::RESTART_KILLED, growth.ready_after_kill),
@@ -271,11 +274,11 @@ impl Bench {
         }
     }
 
-    fn say(&self, round: usize, what: &str) {
-        eprintln!("round {} of {}: {what}", round + 1, self.amounts.rounds);
+    fn print_progress(&self, round: usize, what: &str) {
+        eprintln!("round {} of {}: {what}", round + 1, self.parameters.rounds);
     }
 
-    fn note_failure(&mut self, what: &str, measured: anyhow::Result<()>) {
+    fn record_failure(&mut self, what: &str, measured: anyhow::Result<()>) {
         if let Err(error) = measured {
             eprintln!("{what} failed: {error:#}");
             self.failures.push(format!("{what}: {error:#}"));
@@ -283,13 +286,13 @@ impl Bench {
     }
 
     fn finish(self) -> anyhow::Result<()> {
-        let Self { arguments, amounts, opponents, report, failures, .. } = self;
+        let Self { arguments, parameters, baselines, report, failures, .. } = self;
         let run = Run {
             commit: arguments.commit.clone(),
             machine: Machine::this(),
-            opponents: opponents.names(),
-            rounds: amounts.rounds as u32,
-            seconds: amounts.load.as_secs_f64(),
+            opponents: baselines.names(),
+            rounds: parameters.rounds as u32,
+            seconds: parameters.load.as_secs_f64(),
             quick: arguments.quick,
             rows: report.outcomes(&suite::ROWS, |name| arguments.wants(name)),
             failures: failures.clone(),

@@ -72,8 +72,8 @@ impl Sample {
 
     /// Returns the latency at one of the recorded percentiles.
     pub(super) fn latency(&self, percent: f64) -> Option<f64> {
-        let place = PERCENTILES.iter().position(|kept| *kept == percent)?;
-        self.latency_ms.get(place).copied().filter(|latency| latency.is_finite())
+        let index = PERCENTILES.iter().position(|kept| *kept == percent)?;
+        self.latency_ms.get(index).copied().filter(|latency| latency.is_finite())
     }
 }
 

@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::machine;
 
 /// Timeout for servers to respond, and to exit.
-const START_LIMIT: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Interval between polls while waiting for a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -29,7 +29,7 @@ struct Process {
     child: Option<Child>,
     log: PathBuf,
     /// CPU seconds used by earlier runs of the process.
-    spent: f64,
+    exited_cpu_seconds: f64,
 }
 
 /// Returns the command for a third-party server. If `setpriv` is installed, the kernel kills the server when
@@ -53,7 +53,7 @@ impl Servers {
         let file = std::fs::File::options().create(true).append(true).open(&log);
         let file = file.with_context(|| format!("could not open the log {}", log.display()))?;
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
-        self.processes.push(Process { command, child: None, log, spent: 0.0 });
+        self.processes.push(Process { command, child: None, log, exited_cpu_seconds: 0.0 });
         Ok(())
     }
 
@@ -86,7 +86,7 @@ impl Servers {
     pub(super) fn kill(&mut self, number: usize) -> anyhow::Result<()> {
         let process = &mut self.processes[number];
         if let Some(mut child) = process.child.take() {
-            process.spent += machine::cpu_seconds(child.id());
+            process.exited_cpu_seconds += machine::cpu_seconds(child.id());
             child.kill().context("could not kill a server")?;
             child.wait().context("could not wait for a server to exit")?;
         }
@@ -108,15 +108,15 @@ impl Servers {
     ///
     /// # Errors
     /// The process is still running at the time limit.
-    pub(super) async fn ended(&mut self, number: usize) -> anyhow::Result<()> {
+    pub(super) async fn wait_for_exit(&mut self, number: usize) -> anyhow::Result<()> {
         let start = Instant::now();
         let process = &mut self.processes[number];
         while let Some(child) = &mut process.child {
             let seconds = machine::cpu_seconds(child.id());
             if child.try_wait()?.is_some() {
                 process.child = None;
-                process.spent += seconds;
-            } else if start.elapsed() > START_LIMIT {
+                process.exited_cpu_seconds += seconds;
+            } else if start.elapsed() > START_TIMEOUT {
                 bail!("a server is still running after SIGTERM; see {}", process.log.display());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -134,7 +134,7 @@ impl Servers {
         let running = |process: &Process| {
             process.child.as_ref().map_or(0.0, |child| machine::cpu_seconds(child.id()))
         };
-        self.processes.iter().map(|process| process.spent + running(process)).sum()
+        self.processes.iter().map(|process| process.exited_cpu_seconds + running(process)).sum()
     }
 
     /// Fails if a server has exited unexpectedly.
@@ -143,8 +143,8 @@ impl Servers {
     /// A server has exited. The error includes its exit status and the end of its log.
     pub(super) fn check(&mut self) -> anyhow::Result<()> {
         for process in &mut self.processes {
-            let ended = process.child.as_mut().map(Child::try_wait).transpose()?.flatten();
-            if let Some(status) = ended {
+            let exited = process.child.as_mut().map(Child::try_wait).transpose()?.flatten();
+            if let Some(status) = exited {
                 process.child = None;
                 let log = std::fs::read_to_string(&process.log).unwrap_or_default();
                 let lines: Vec<_> = log.lines().rev().take(8).collect();
@@ -179,10 +179,10 @@ const PORTS: u16 = 2_700;
 /// # Errors
 /// There aren't enough free ports.
 pub(super) fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
-    static ASKED: AtomicU16 = AtomicU16::new(0);
+    static ALLOCATED: AtomicU16 = AtomicU16::new(0);
     let first = std::process::id() as u16 % PORTS;
     let ports: Vec<_> = (0..PORTS)
-        .map(|_| PORT_MIN + (first + ASKED.fetch_add(1, Ordering::Relaxed) % PORTS) % PORTS)
+        .map(|_| PORT_MIN + (first + ALLOCATED.fetch_add(1, Ordering::Relaxed) % PORTS) % PORTS)
         .filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
         .take(count)
         .collect();
@@ -213,8 +213,8 @@ where
         if let Some(value) = probe().await {
             return Ok(value);
         }
-        if start.elapsed() > START_LIMIT {
-            bail!("timed out after {START_LIMIT:?} waiting for {what}");
+        if start.elapsed() > START_TIMEOUT {
+            bail!("timed out after {START_TIMEOUT:?} waiting for {what}");
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

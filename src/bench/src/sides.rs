@@ -26,11 +26,11 @@ use super::suite::Throughput;
 use super::{etcd, gateway};
 
 /// Maximum combined CPU usage of idle servers, as a fraction of one core.
-const REST_PROCESSOR: f64 = 0.15;
+const IDLE_CPU_MAX: f64 = 0.15;
 /// The window over which CPU usage is sampled to determine whether servers are idle.
-const REST_WINDOW: Duration = Duration::from_millis(400);
+const IDLE_WINDOW: Duration = Duration::from_millis(400);
 /// Timeout for servers to become idle, after which they are measured anyway.
-const REST_LIMIT: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One three-node cluster under comparison.
 pub(super) struct Side {
@@ -45,13 +45,13 @@ impl Side {
     /// # Errors
     /// The side's nodes don't start.
     pub(super) async fn start(
-        opponent: Option<&Program>,
+        baseline: Option<&Program>,
         data: &Path,
         registers: usize,
     ) -> anyhow::Result<Self> {
-        let name = name(opponent).to_owned();
+        let name = name(baseline).to_owned();
         let directory = data.join(name.replace(' ', "-"));
-        let cluster = match opponent {
+        let cluster = match baseline {
             Some(program) => etcd::start(&program.binary, &directory, registers).await?,
             None => gateway::start(&directory, registers).await?,
         };
@@ -101,19 +101,19 @@ impl Side {
 }
 
 /// The name of a side in all tables.
-pub(super) fn name(opponent: Option<&Program>) -> &str {
-    opponent.map_or(OURS, |program| program.name.as_str())
+pub(super) fn name(baseline: Option<&Program>) -> &str {
+    baseline.map_or(OURS, |program| program.name.as_str())
 }
 
 /// Waits until servers have finished background work, such as flushing memory to files.
-pub(super) async fn rest(servers: &[&Servers]) {
-    let spent = || servers.iter().map(|servers| servers.cpu_seconds()).sum::<f64>();
+pub(super) async fn wait_until_idle(servers: &[&Servers]) {
+    let cpu_seconds = || servers.iter().map(|servers| servers.cpu_seconds()).sum::<f64>();
     let start = Instant::now();
     loop {
-        let before = spent();
-        tokio::time::sleep(REST_WINDOW).await;
-        let rests = spent() - before <= REST_PROCESSOR * REST_WINDOW.as_secs_f64();
-        if rests || start.elapsed() > REST_LIMIT {
+        let before = cpu_seconds();
+        tokio::time::sleep(IDLE_WINDOW).await;
+        let is_idle = cpu_seconds() - before <= IDLE_CPU_MAX * IDLE_WINDOW.as_secs_f64();
+        if is_idle || start.elapsed() > IDLE_TIMEOUT {
             return;
         }
     }

@@ -6,7 +6,7 @@ use super::protocol::Workload;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Baseline {
     /// No baseline: the target is an absolute number.
-    Nobody,
+    None,
     /// Three etcd nodes, of whichever version performs better.
     Etcd,
     /// Three NATS servers with JetStream.
@@ -38,7 +38,7 @@ pub(super) enum Check {
 
 impl Check {
     /// Returns the target as the table's column shows it.
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match self {
             Check::RatioAtLeast(limit) => format!("≥ {limit}×"),
             Check::LatencyRatioAtMost(limit) => format!("p99 ≤ {limit}×"),
@@ -71,8 +71,8 @@ pub(super) struct Spec {
     /// The row's description in the table.
     pub(super) about: &'static str,
     pub(super) unit: &'static str,
-    pub(super) more_is_better: bool,
-    pub(super) opponent: Baseline,
+    pub(super) higher_is_better: bool,
+    pub(super) baseline: Baseline,
     pub(super) checks: &'static [Check],
 }
 
@@ -134,15 +134,15 @@ pub(super) const GROWTH: &str = "large-state/writes";
 const RATE: &str = "op/s";
 
 const fn against_etcd(name: &'static str, about: &'static str, checks: &'static [Check]) -> Spec {
-    Spec { name, about, unit: RATE, more_is_better: true, opponent: Baseline::Etcd, checks }
+    Spec { name, about, unit: RATE, higher_is_better: true, baseline: Baseline::Etcd, checks }
 }
 
 const READS: &[Check] = &[Check::RatioAtLeast(3.0)];
 const APPENDS: &[Check] = &[Check::RatioAtLeast(2.0), Check::LatencyRatioAtMost(0.5)];
 
 const fn journal(name: &'static str, about: &'static str) -> Spec {
-    let opponent = Baseline::JetStream;
-    Spec { name, about, unit: "changes/s", more_is_better: true, opponent, checks: APPENDS }
+    let baseline = Baseline::JetStream;
+    Spec { name, about, unit: "changes/s", higher_is_better: true, baseline, checks: APPENDS }
 }
 
 const fn number(
@@ -151,12 +151,12 @@ const fn number(
     unit: &'static str,
     checks: &'static [Check],
 ) -> Spec {
-    Spec { name, about, unit, more_is_better: false, opponent: Baseline::Nobody, checks }
+    Spec { name, about, unit, higher_is_better: false, baseline: Baseline::None, checks }
 }
 
 const fn http1_row(name: &'static str, about: &'static str) -> Spec {
-    let opponent = Baseline::Nobody;
-    Spec { name, about, unit: RATE, more_is_better: true, opponent, checks: &[] }
+    let baseline = Baseline::None;
+    Spec { name, about, unit: RATE, higher_is_better: true, baseline, checks: &[] }
 }
 
 /// All rows, in the order of the table.
@@ -180,8 +180,8 @@ pub(super) const ROWS: [Spec; 21] = [
         name: FAILOVER,
         about: "kill -9 of the leader → next acknowledged write",
         unit: "ms",
-        more_is_better: false,
-        opponent: Baseline::Etcd,
+        higher_is_better: false,
+        baseline: Baseline::Etcd,
         checks: &[
             Check::MedianAtMost(600.0, "ms"),
             Check::P99AtMost(1200.0, "ms"),
@@ -221,24 +221,24 @@ pub(super) const ROWS: [Spec; 21] = [
         name: GROWTH,
         about: "writes on 1 M records compared with 10 k records",
         unit: RATE,
-        more_is_better: true,
-        opponent: Baseline::Smaller,
+        higher_is_better: true,
+        baseline: Baseline::Smaller,
         checks: &[Check::RatioAtLeast(0.9)],
     },
     Spec {
         name: MESH,
         about: "one mesh node's changes of 512 B → journal on a quorum → synced line in a file sink",
         unit: "changes/s",
-        more_is_better: true,
-        opponent: Baseline::Nobody,
+        higher_is_better: true,
+        baseline: Baseline::None,
         checks: &[],
     },
     Spec {
         name: MESH_BACKLOG,
         about: "the same for a reconnecting node's backlog of 25,000 changes, 50 per sync message",
         unit: "changes/s",
-        more_is_better: true,
-        opponent: Baseline::Nobody,
+        higher_is_better: true,
+        baseline: Baseline::None,
         checks: &[],
     },
     http1_row("http1/write/256-clients", "writes, 256 HTTP/1.1 connections"),

@@ -40,11 +40,11 @@ fn replace(text: &str, table: &str) -> Option<String> {
 fn markdown(run: &Run) -> String {
     let mut text = String::new();
     let commit = run.commit.as_deref().unwrap_or("unknown");
-    let opponents =
+    let baselines =
         if run.opponents.is_empty() { "no baseline".to_owned() } else { run.opponents.join(", ") };
     let quick = if run.quick { " Quick run: the numbers are not meaningful." } else { "" };
     text.push_str(&format!(
-        "Commit `{commit}` compared with {opponents}; {} rounds of {} s; {}.{quick}\n\n",
+        "Commit `{commit}` compared with {baselines}; {} rounds of {} s; {}.{quick}\n\n",
         run.rounds,
         run.seconds,
         run.machine.describe()
@@ -153,8 +153,8 @@ pub(super) fn number(value: f64) -> String {
     }
     let digits = format!("{value:.0}");
     let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);

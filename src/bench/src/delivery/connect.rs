@@ -10,7 +10,7 @@ use rdkafka::producer::{BaseProducer, Producer};
 use crate::servers::{Servers, foreign, free_ports, wait_until};
 
 /// Timeout for fetching a topic's end offset from the broker.
-const ANSWER_TIME: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns lines per second from the first record to the last, which excludes JVM startup. The producer has
 /// the same settings as the sink.
@@ -55,14 +55,14 @@ pub(super) async fn measure(
     servers.start_all()?;
     let watcher: BaseProducer = ClientConfig::new().set("bootstrap.servers", brokers).create()?;
     let stored = |at_least: usize| {
-        let ends = watcher.client().fetch_watermarks(&topic, 0, ANSWER_TIME).ok();
+        let ends = watcher.client().fetch_watermarks(&topic, 0, RESPONSE_TIMEOUT).ok();
         std::future::ready(ends.filter(|(_, end)| *end as usize >= at_least))
     };
     wait_until(&mut servers, "the first record of Kafka Connect", || stored(1)).await?;
-    let began = Instant::now();
+    let started = Instant::now();
     wait_until(&mut servers, "all records of Kafka Connect, in a topic of one partition", || {
         stored(lines)
     })
     .await?;
-    Ok(lines as f64 / began.elapsed().as_secs_f64())
+    Ok(lines as f64 / started.elapsed().as_secs_f64())
 }

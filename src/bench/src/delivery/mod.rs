@@ -56,24 +56,26 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
     let file = nodes.fill(count, directory).await?;
     let from_memory = Ceiling::read(&file).map_err(anyhow::Error::from_boxed)?;
     let mut rows = Vec::new();
-    for (place, (kind, named)) in sink_types(arguments, &webhook).into_iter().enumerate() {
+    for (index, (kind, configured)) in sink_types(arguments, &webhook).into_iter().enumerate() {
         let name = format!("delivery/{}", kind.to_lowercase());
         if !arguments.wants(&name) {
             continue;
         }
-        if named.is_none() {
+        if configured.is_none() {
             write(&format!(
                 "{name:<26} NOT RUN: no server is configured; .ci/bench --suite delivery starts them\n"
             ))?;
             continue;
         }
-        let fresh = || sink_types(arguments, &webhook).swap_remove(place).1.unwrap_or_default();
+        let new_sink = || sink_types(arguments, &webhook).swap_remove(index).1.unwrap_or_default();
         let mut values = Vec::new();
         for _ in 0..rounds {
-            let ceiling =
-                from_memory.measure(fresh(), directory).await.map_err(anyhow::Error::from_boxed)?;
-            let (rate, cpu) = nodes.backlog(fresh(), count).await?;
-            values.push([rate, ceiling, cpu, nodes.live_p99_ms(fresh(), live).await?]);
+            let ceiling = from_memory
+                .measure(new_sink(), directory)
+                .await
+                .map_err(anyhow::Error::from_boxed)?;
+            let (rate, cpu) = nodes.backlog(new_sink(), count).await?;
+            values.push([rate, ceiling, cpu, nodes.live_p99_ms(new_sink(), live).await?]);
         }
         rows.push(row(&name, &values)?);
     }
@@ -129,7 +131,7 @@ impl Nodes {
     /// Journals the backlog, and returns a file with its events.
     async fn fill(&mut self, count: usize, directory: &Path) -> anyhow::Result<PathBuf> {
         let quotas = json!({ "quotas": { "max_documents_per_formation": u32::MAX } });
-        ask(
+        request(
             &self.0.cluster.hosts[0],
             "PATCH",
             &format!("/orgs/{}", producer(LIVE_ORG)),
@@ -145,20 +147,20 @@ impl Nodes {
 
     /// Returns events per second, and the nodes' CPU seconds per million events.
     async fn backlog(&mut self, sink_type: Value, count: usize) -> anyhow::Result<(f64, f64)> {
-        let (began, cpu_before) = (Instant::now(), self.0.servers().cpu_seconds());
+        let (started, cpu_before) = (Instant::now(), self.0.servers().cpu_seconds());
         let sink = self
             .create(BACKLOG_ORG, json!({ "sink_type": sink_type, "start": "earliest" }))
             .await?;
         // Connecting and creating a topic take as long as delivering much of the backlog, so timing starts at
         // the first ack. A quick run has already finished by then.
-        let (began, left) = match self.lag_below(&sink, count as u64).await? {
-            0 => (began, count as u64),
+        let (started, left) = match self.lag_below(&sink, count as u64).await? {
+            0 => (started, count as u64),
             left => (Instant::now(), left),
         };
         self.lag_below(&sink, 1).await?;
         let (seconds, cpu) =
-            (began.elapsed().as_secs_f64(), self.0.servers().cpu_seconds() - cpu_before);
-        ask(&self.0.cluster.hosts[0], "DELETE", &sink, "").await?;
+            (started.elapsed().as_secs_f64(), self.0.servers().cpu_seconds() - cpu_before);
+        request(&self.0.cluster.hosts[0], "DELETE", &sink, "").await?;
         Ok((left as f64 / seconds, cpu * 1e6 / count as f64))
     }
 
@@ -168,7 +170,7 @@ impl Nodes {
         // The first changes wait for the connection, and for the topic or the tables.
         let before = self.latencies_after(&sink, QUICK_BACKLOG).await?;
         let after = self.latencies_after(&sink, count).await?;
-        ask(&self.0.cluster.hosts[0], "DELETE", &sink, "").await?;
+        request(&self.0.cluster.hosts[0], "DELETE", &sink, "").await?;
         let bucket = after
             .iter()
             .zip(before)
@@ -188,7 +190,7 @@ impl Nodes {
             .await?;
         self.lag_below(sink, 1).await?;
         let leader = self.0.cluster.leader().await?;
-        let metrics = ask(&self.0.cluster.hosts[leader], "GET", "/metrics", "").await?;
+        let metrics = request(&self.0.cluster.hosts[leader], "GET", "/metrics", "").await?;
         let id = sink.rsplit('/').next().unwrap_or_default();
         let buckets = metrics.lines().filter(|line| {
             line.starts_with("peat_cdc_delivery_seconds_bucket") && line.contains(id)
@@ -204,7 +206,7 @@ impl Nodes {
     async fn create(&self, org: usize, sink: Value) -> anyhow::Result<String> {
         let path = format!("/orgs/{}/sinks", producer(org));
         let created: Value = serde_json::from_str(
-            &ask(&self.0.cluster.hosts[0], "POST", &path, &sink.to_string()).await?,
+            &request(&self.0.cluster.hosts[0], "POST", &path, &sink.to_string()).await?,
         )?;
         Ok(format!("{path}/{}", created["sink_id"].as_str().unwrap_or_default()))
     }
@@ -214,17 +216,17 @@ impl Nodes {
         let (host, path) = (&self.0.cluster.hosts[0], format!("{sink}/cursor"));
         wait_until(&mut self.0.cluster.servers, "the sink to catch up", || async {
             let cursor: Value =
-                serde_json::from_str(&ask(host, "GET", &path, "").await.ok()?).ok()?;
+                serde_json::from_str(&request(host, "GET", &path, "").await.ok()?).ok()?;
             cursor["lag"].as_u64().filter(|lag| *lag < events && cursor["dead_letters"] == 0)
         })
         .await
     }
 }
 
-async fn ask(host: &str, method: &str, path: &str, body: &str) -> anyhow::Result<String> {
+async fn request(host: &str, method: &str, path: &str, body: &str) -> anyhow::Result<String> {
     let mut connection = Connection::open(host).await?;
     let status = connection.send(method, path, body).await?;
-    let answer = String::from_utf8_lossy(connection.body()).into_owned();
-    ensure!(status < 300, "{method} {path} returned {status}: {answer}");
-    Ok(answer)
+    let response = String::from_utf8_lossy(connection.body()).into_owned();
+    ensure!(status < 300, "{method} {path} returned {status}: {response}");
+    Ok(response)
 }
