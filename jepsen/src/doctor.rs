@@ -19,7 +19,7 @@ const PROBES: [(&str, &str, Probe); 11] = [
     (
         "loop-mounted ext4 with forced shutdown",
         "power-cut, disk-full, wipe, set-back, bit-flip",
-        plug,
+        tap_device,
     ),
     ("strace", "sync-fault, power-cut-at-sync", strace),
     ("libfaketime", "clock", clock),
@@ -27,7 +27,7 @@ const PROBES: [(&str, &str, Probe); 11] = [
     ("control group memory", "starve", || group("memory")),
     ("control group blkio", "slow-disk", || group("blkio")),
     ("control group freezer", "pause", || group("freezer")),
-    ("ext4 error injection", "read-only", errors),
+    ("ext4 error injection", "read-only", filesystem_errors),
     ("nats-server", "delivery to JetStream", || program("nats-server")),
     ("prlimit", "starve", || program("prlimit")),
 ];
@@ -47,9 +47,9 @@ pub fn run() -> Result<u8> {
 pub fn probe() -> Result<u8> {
     isolation::furnish()?;
     let mut all = true;
-    for (name, (answer, needed_by)) in try_all() {
-        all &= answer == "yes";
-        say(&format!("{name:38}{answer}   (for {needed_by})"))?;
+    for (name, (result, needed_by)) in try_all() {
+        all &= result == "yes";
+        say(&format!("{name:38}{result}   (for {needed_by})"))?;
     }
     Ok(if all { 0 } else { 2 })
 }
@@ -58,9 +58,9 @@ pub fn probe() -> Result<u8> {
 /// mechanism.
 #[must_use]
 pub fn try_all() -> BTreeMap<&'static str, (String, &'static str)> {
-    let answer =
+    let result =
         |probe: Probe| probe().map_or_else(|e| format!("NO: {e:#}"), |()| "yes".to_owned());
-    PROBES.iter().map(|(name, faults, probe)| (*name, (answer(*probe), *faults))).collect()
+    PROBES.iter().map(|(name, faults, probe)| (*name, (result(*probe), *faults))).collect()
 }
 
 fn program(name: &str) -> Result<()> {
@@ -76,7 +76,7 @@ fn network() -> Result<()> {
     Ok(())
 }
 
-fn plug() -> Result<()> {
+fn tap_device() -> Result<()> {
     let mut disk = Disk::make("probe")?;
     std::fs::write(disk.mount.join("unsynced"), b"gone")?;
     disk.cut()?;
@@ -144,7 +144,7 @@ fn group(controller: &str) -> Result<()> {
     }
 }
 
-fn errors() -> Result<()> {
+fn filesystem_errors() -> Result<()> {
     let disks = std::fs::read_dir("/sys/fs/ext4").context("list mounted ext4 file systems")?;
     let can = disks.flatten().any(|disk| disk.path().join("trigger_fs_error").exists());
     if can { Ok(()) } else { bail!("the kernel has no trigger_fs_error") }

@@ -88,13 +88,13 @@ pub fn inside(directory: &Path) -> Result<Verdict> {
 fn report(results: &Results, directory: &Path) -> Result<()> {
     for finding in &results.findings {
         let problem = finding.problems.first().map(|problem| problem.says.clone());
-        let says = problem.or_else(|| match finding.verdict {
+        let message = problem.or_else(|| match finding.verdict {
             Verdict::Unknown => finding.notes.first().cloned(),
             _ => None,
         });
         let verdict = word(finding.verdict);
         let checked = format!("{} {}", finding.checked, finding.unit);
-        say(&format!("{verdict:8}{:11}{}", finding.checker, says.unwrap_or(checked)))?;
+        say(&format!("{verdict:8}{:11}{}", finding.checker, message.unwrap_or(checked)))?;
     }
     let figures = &results.figures;
     say(&format!(
@@ -109,13 +109,13 @@ fn report(results: &Results, directory: &Path) -> Result<()> {
 }
 
 fn once(settings: &Settings, options: &Options) -> Result<Verdict> {
-    let directory = place(options, &settings.mode, settings.seed);
+    let directory = run_directory(options, &settings.mode, settings.seed);
     let results = attempt(settings, &directory)?;
     report(&results, &directory)?;
     Ok(results.verdict)
 }
 
-fn place(options: &Options, mode: &str, seed: u64) -> PathBuf {
+fn run_directory(options: &Options, mode: &str, seed: u64) -> PathBuf {
     options.out.join(format!("{mode}-{seed}"))
 }
 
@@ -164,12 +164,13 @@ pub fn ci(options: &Options) -> Result<Verdict> {
     let classes = classes(options);
     let mut random = Random::seeded(settings.seed);
     settings.schedule = schedule(&classes, settings.chaos_s * 1_000, &mut random);
-    settings.required = if options.faults.is_empty() { EACH_MERGE.to_vec() } else { classes };
+    settings.required =
+        if options.faults.is_empty() { MERGE_GATE_CLASSES.to_vec() } else { classes };
     once(&settings, options)
 }
 
 /// The classes of faults that a change must have survived before it is merged.
-const EACH_MERGE: [Class; 8] = [
+const MERGE_GATE_CLASSES: [Class; 8] = [
     Class::Kill,
     Class::PowerCut,
     Class::Pause,
@@ -195,7 +196,7 @@ const ROUND_S: u64 = 90;
 const CLASSES_PER_ROUND: usize = 8;
 
 /// A long mode ends after this many consecutive runs that served no client.
-const IN_VAIN_MAX: usize = 3;
+const UNSERVED_RUNS_MAX: usize = 3;
 
 /// Runs repeatedly for `hours`, each time with a different seed and faults, on three or five nodes.
 ///
@@ -205,7 +206,7 @@ pub fn long(options: &Options, mode: &str, hours: f64) -> Result<Verdict> {
     let first = seed(options)?;
     let mut random = Random::seeded(first);
     let until = Instant::now() + Duration::from_secs_f64(hours * 3_600.0);
-    let root = place(options, mode, first);
+    let root = run_directory(options, mode, first);
     let mut all: Vec<(String, Results)> = Vec::new();
     let every = classes(options);
     let mut waiting: Vec<Class> = Vec::new();
@@ -227,13 +228,16 @@ pub fn long(options: &Options, mode: &str, hours: f64) -> Result<Verdict> {
         let directory = root.join(&name);
         let results = attempt(&settings, &directory)?;
         let wrong = results.findings.iter().flat_map(|finding| &finding.problems).next();
-        let says = wrong.map_or(String::new(), |problem| format!(": {}", problem.says));
-        say(&format!("{name} {}{says}", word(results.verdict)))?;
+        let message = wrong.map_or(String::new(), |problem| format!(": {}", problem.says));
+        say(&format!("{name} {}{message}", word(results.verdict)))?;
         all.push((name, results));
         std::fs::write(root.join("index.html"), overview::page(mode, first, &all))?;
-        let in_vain = all.iter().rev().take_while(|(_, results)| results.figures.changes == 0);
-        if in_vain.count() == IN_VAIN_MAX {
-            say(&format!("stopping: no write was acknowledged in {IN_VAIN_MAX} consecutive runs"))?;
+        let unserved_runs =
+            all.iter().rev().take_while(|(_, results)| results.figures.changes == 0);
+        if unserved_runs.count() == UNSERVED_RUNS_MAX {
+            say(&format!(
+                "stopping: no write was acknowledged in {UNSERVED_RUNS_MAX} consecutive runs"
+            ))?;
             break;
         }
     }
@@ -278,7 +282,7 @@ pub fn replay(stored: &Path) -> Result<Verdict> {
 }
 
 /// Number of attempts per reduced schedule, since a fault doesn't trigger a bug every time.
-const TRIES: usize = 3;
+const ATTEMPTS: usize = 3;
 
 /// Removes parts of a schedule for as long as the same checker still fails (delta debugging, Zeller 1999).
 ///
@@ -306,7 +310,7 @@ pub fn shrink(stored: &Path, options: &Options) -> Result<Verdict> {
             let rest: Vec<_> = kept.iter().copied().filter(|n| !left_out.contains(n)).collect();
             let mut settings = settings.clone();
             settings.schedule = settings.schedule.only(|planned| rest.contains(&planned.number));
-            for _ in 0..TRIES {
+            for _ in 0..ATTEMPTS {
                 number += 1;
                 let directory = options.out.join(format!("shrink-{}-{number:02}", settings.seed));
                 let results = attempt(&settings, &directory)?;

@@ -157,7 +157,7 @@ pub fn run(options: &Options, only: &[String]) -> Result<Verdict> {
         .iter()
         .filter(|mutant| only.is_empty() || only.iter().any(|name| name == mutant.name))
     {
-        let caught = plant(mutant, options)?;
+        let caught = inject(mutant, options)?;
         missed += usize::from(caught.is_none());
         let (by, after) = caught.map_or_else(
             || ("**not detected**".to_owned(), String::new()),
@@ -169,7 +169,7 @@ pub fn run(options: &Options, only: &[String]) -> Result<Verdict> {
 }
 
 /// Returns the checkers that detected the bug, and the total run time in seconds until they did.
-fn plant(mutant: &Mutant, options: &Options) -> Result<Option<(String, f64)>> {
+fn inject(mutant: &Mutant, options: &Options) -> Result<Option<(String, f64)>> {
     let mut took = 0.0;
     for number in 0..RUNS_MAX {
         let seed = options.seed.unwrap_or(1) + number;

@@ -53,10 +53,10 @@ impl Random {
     }
 
     /// Shuffles a slice in place.
-    pub fn shuffle<T>(&mut self, things: &mut [T]) {
-        for at in (1..things.len()).rev() {
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        for at in (1..items.len()).rev() {
             let other = usize::try_from(self.below(at as u64 + 1)).unwrap_or(0);
-            things.swap(at, other);
+            items.swap(at, other);
         }
     }
 }

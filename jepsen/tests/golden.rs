@@ -42,10 +42,10 @@ fn every_checker_returns_the_expected_verdict_for_its_stored_histories() {
         };
         assert_eq!(finding.verdict, expected, "{checker}/{name}: {finding:#?}");
         if expected == Verdict::False {
-            let wanted = text.lines().find_map(|line| line.strip_prefix("# finds: "));
-            let wanted = wanted.expect("a bad history names its expected finding");
-            let said = finding.problems.iter().any(|problem| problem.says.contains(wanted));
-            assert!(said, "{checker}/{name}: no problem contains {wanted:?}: {finding:#?}");
+            let expected_text = text.lines().find_map(|line| line.strip_prefix("# finds: "));
+            let expected_text = expected_text.expect("a bad history names its expected finding");
+            let found = finding.problems.iter().any(|problem| problem.says.contains(expected_text));
+            assert!(found, "{checker}/{name}: no problem contains {expected_text:?}: {finding:#?}");
         }
         seen.entry(checker).or_default()[kind] += 1;
     }

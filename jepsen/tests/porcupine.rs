@@ -32,7 +32,7 @@ fn the_search_and_porcupine_agree_on_generated_histories() {
     };
     let mut random = Random::seeded(seed);
     let histories: Vec<_> = (0..HISTORIES).map(|_| generate(&mut random)).collect();
-    let theirs = ask(&program, &histories);
+    let theirs = run_porcupine(&program, &histories);
     let (mut good, mut bad) = (0, 0);
     for (history, theirs) in histories.iter().zip(theirs) {
         let ours = search(history).decision;
@@ -91,14 +91,14 @@ fn generate(random: &mut Random) -> Vec<Step> {
         steps.push(Step { event, began, ended, outcome, action, log, revision, stale: false });
     }
     if random.percent(60) {
-        lie(&mut steps, random);
+        falsify(&mut steps, random);
     }
     steps.sort_by_key(|step| step.began);
     steps
 }
 
 /// Changes the result of one read, or drops one write.
-fn lie(steps: &mut Vec<Step>, random: &mut Random) {
+fn falsify(steps: &mut Vec<Step>, random: &mut Random) {
     let at = usize::try_from(random.below(steps.len() as u64)).expect("a small number");
     if let Action::Read(value) = &mut steps[at].action {
         *value = random.percent(80).then(|| format!("v{}", random.below(at as u64 + 1)));
@@ -108,7 +108,7 @@ fn lie(steps: &mut Vec<Step>, random: &mut Random) {
 }
 
 /// Returns Porcupine's verdict for each history.
-fn ask(program: &Path, histories: &[Vec<Step>]) -> Vec<String> {
+fn run_porcupine(program: &Path, histories: &[Vec<Step>]) -> Vec<String> {
     let mut child = Command::new(program)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -167,10 +167,10 @@ fn porcupine() -> Result<PathBuf, String> {
         .output()
         .map_err(|error| format!("Go can't be run: {error}"))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        let output_text = String::from_utf8_lossy(&output.stderr).into_owned();
         // The module can't be downloaded without a network, but a compile error is a test failure.
-        assert!(!said.contains("main.go:"), "{said}");
-        return Err(format!("the build failed: {}", said.trim()));
+        assert!(!output_text.contains("main.go:"), "{output_text}");
+        return Err(format!("the build failed: {}", output_text.trim()));
     }
     std::fs::rename(&unfinished, &program).expect("the finished program");
     Ok(program)

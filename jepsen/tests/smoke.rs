@@ -21,14 +21,14 @@ fn smoke_run_installs_every_fault_and_finds_no_violation() {
     let root = tempfile::tempdir().expect("a directory");
     let out = root.path().display().to_string();
     let output = Command::new(program).args(["smoke", "--out", &out]).output().expect("it starts");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    println!("{said}{}", String::from_utf8_lossy(&output.stderr));
+    let output_text = String::from_utf8_lossy(&output.stdout).into_owned();
+    println!("{output_text}{}", String::from_utf8_lossy(&output.stderr));
     let results = root.path().join("smoke-1/results.json");
     if output.status.code() != Some(0) {
         // The run's files are kept, so that the failure can be examined.
         println!("the files of this run are in {}", root.keep().display());
     }
-    assert_eq!(output.status.code(), Some(0), "{said}");
+    assert_eq!(output.status.code(), Some(0), "{output_text}");
     let results: Results =
         serde_json::from_slice(&std::fs::read(results).expect("results")).expect("JSON");
     assert_eq!(results.verdict, Verdict::True);

@@ -13,7 +13,7 @@ use crate::history::{EntitySeen, Operation, Outcome, What};
 #[derive(Default)]
 struct Tenant<'h> {
     /// The log index at which each entity was created.
-    made: BTreeMap<&'h str, u64>,
+    created: BTreeMap<&'h str, u64>,
     /// Reads that found the record.
     present: Vec<EntityRead<'h>>,
     /// Reads that missed a record created before the read began.
@@ -33,7 +33,7 @@ struct EntityRead<'h> {
 pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
     let mut finding = Finding::new("atomic", "operations on tenants and their records");
     let mut tenants: BTreeMap<&str, Tenant<'_>> = BTreeMap::new();
-    let mut made_by: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    let mut created_by: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for operation in operations {
         let What::Entity(seen) = &operation.last().what else { continue };
         if operation.outcome() != Outcome::Done {
@@ -41,18 +41,18 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
         }
         finding.checked += 1;
         let tenant = tenants.entry(&seen.tenant).or_default();
-        let look = look(operation, seen);
+        let read = read(operation, seen);
         match (seen.step.as_str(), seen.present) {
             ("make", _) => {
-                tenant.made.insert(&seen.entity, seen.log.unwrap_or_default());
-                made_by.insert((&seen.tenant, &seen.entity), operation.ended());
+                tenant.created.insert(&seen.entity, seen.log.unwrap_or_default());
+                created_by.insert((&seen.tenant, &seen.entity), operation.ended());
             }
-            ("delete", _) => tenant.deleted = seen.log.map(|log| (log, look.event)),
-            (_, Some(true)) => tenant.present.push(look),
+            ("delete", _) => tenant.deleted = seen.log.map(|log| (log, read.event)),
+            (_, Some(true)) => tenant.present.push(read),
             (_, Some(false)) => {
-                let made = made_by.get(&(seen.tenant.as_str(), seen.entity.as_str()));
-                if made.is_some_and(|made| *made < look.began) {
-                    tenant.missing.push(look);
+                let created = created_by.get(&(seen.tenant.as_str(), seen.entity.as_str()));
+                if created.is_some_and(|created| *created < read.began) {
+                    tenant.missing.push(read);
                 }
             }
             _ => {}
@@ -61,10 +61,10 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
     for (name, tenant) in &tenants {
         judge(name, tenant, &mut finding);
     }
-    finding.needs_something()
+    finding.unknown_if_empty()
 }
 
-fn look<'h>(operation: &Operation<'h>, seen: &'h EntitySeen) -> EntityRead<'h> {
+fn read<'h>(operation: &Operation<'h>, seen: &'h EntitySeen) -> EntityRead<'h> {
     EntityRead {
         entity: &seen.entity,
         began: operation.began(),
@@ -79,33 +79,33 @@ fn judge(name: &str, tenant: &Tenant<'_>, finding: &mut Finding) {
         "" => format!("tenant {name}"),
         entity => format!("{entity} of tenant {name}"),
     };
-    let first_missing = tenant.missing.iter().min_by_key(|look| look.ended);
+    let first_missing = tenant.missing.iter().min_by_key(|read| read.ended);
     for present in &tenant.present {
         if let (Some((deleted, event)), Some(log)) = (tenant.deleted, present.log)
             && log >= deleted
         {
-            let says = format!(
+            let message = format!(
                 "{} was present at index {log}, but the tenant was deleted at {deleted}",
                 called(present.entity)
             );
-            finding.wrong(says, &[event, present.event]);
+            finding.violation(message, &[event, present.event]);
         }
         if let Some(missing) = first_missing.filter(|missing| missing.ended < present.began) {
-            let says = format!(
+            let message = format!(
                 "{} was still present after {} was reported missing",
                 called(present.entity),
                 called(missing.entity)
             );
-            finding.wrong(says, &[missing.event, present.event]);
+            finding.violation(message, &[missing.event, present.event]);
         }
-        if let (Some(made), Some(log)) = (tenant.made.get(present.entity), present.log)
-            && log < *made
+        if let (Some(created), Some(log)) = (tenant.created.get(present.entity), present.log)
+            && log < *created
         {
-            let says = format!(
-                "{} was present at index {log}, before its creation at {made}",
+            let message = format!(
+                "{} was present at index {log}, before its creation at {created}",
                 called(present.entity)
             );
-            finding.wrong(says, &[present.event]);
+            finding.violation(message, &[present.event]);
         }
     }
 }

@@ -68,7 +68,7 @@ pub(super) fn check(events: &[Event], operations: &[Operation<'_>]) -> Finding {
     if !chains.is_empty() {
         mutations(operations, &by_request, &chains, &mut finding);
     }
-    finding.needs_something()
+    finding.unknown_if_empty()
 }
 
 /// Checks that two nodes have the same audit entries.
@@ -81,11 +81,11 @@ fn same(left: &AuditPage, right: &AuditPage, events: &[u64], finding: &mut Findi
         .zip(&right.entries)
         .find(|(left, right)| shown_by_all(left) != shown_by_all(right));
     if let Some((entry, _)) = differs {
-        let says = format!(
+        let message = format!(
             "{} and {} differ in entry {} of chain {:?}",
             left.node, right.node, entry.number, left.chain
         );
-        finding.wrong(says, events);
+        finding.violation(message, events);
     }
 }
 
@@ -112,8 +112,8 @@ fn chain(page: &AuditPage, event: u64, finding: &mut Finding) {
             }
         };
         if let Some(fault) = fault {
-            let says = format!("entry {number} of chain {:?} {fault}", page.chain);
-            return finding.wrong(says, &[event]);
+            let message = format!("entry {number} of chain {:?} {fault}", page.chain);
+            return finding.violation(message, &[event]);
         }
         previous.clone_from(&entry.hash);
     }
@@ -182,7 +182,10 @@ fn mutations(
             }
             _ => continue,
         };
-        finding.wrong(format!("request {request} on {subject} {fault}"), &[operation.last().index]);
+        finding.violation(
+            format!("request {request} on {subject} {fault}"),
+            &[operation.last().index],
+        );
     }
 }
 

@@ -26,19 +26,19 @@ pub(super) fn check(events: &[Event]) -> Finding {
         finding.checked += 1;
         let document = seen.document.as_str();
         if seen.shown != seen.held && !seen.diverged {
-            let says = format!("{document} differs from its device and isn't marked diverged");
-            finding.wrong(says, &[event.index]);
+            let message = format!("{document} differs from its device and isn't marked diverged");
+            finding.violation(message, &[event.index]);
         }
         for sink in sinks.iter().filter(|_| is_drained) {
             let replayed = newest.get(&(*sink, document)).and_then(|last| last.content.as_ref());
             if replayed != Some(&seen.content) {
-                let says = format!("{sink}: a replay of {document} differs from the API");
-                finding.wrong(says, &[event.index]);
+                let message = format!("{sink}: a replay of {document} differs from the API");
+                finding.violation(message, &[event.index]);
             }
         }
     }
     if !is_drained {
         finding.unknown("the run ended before the sinks were drained");
     }
-    finding.needs_something()
+    finding.unknown_if_empty()
 }

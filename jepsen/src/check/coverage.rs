@@ -31,9 +31,10 @@ pub(super) fn check(events: &[Event], operations: &[Operation<'_>], demands: &De
     }
     for wanted in &demands.faults {
         if !installed.contains_key(wanted.as_str()) {
-            let why = skipped.iter().find(|(class, _)| class == wanted).map(|(_, why)| *why);
-            let why = why.unwrap_or("it was never attempted");
-            finding.unknown(format!("{wanted} was required but not installed: {why}"));
+            let reason =
+                skipped.iter().find(|(class, _)| class == wanted).map(|(_, reason)| *reason);
+            let reason = reason.unwrap_or("it was never attempted");
+            finding.unknown(format!("{wanted} was required but not installed: {reason}"));
         }
     }
     let served = operations.iter().any(|operation| {
@@ -53,8 +54,8 @@ pub(super) fn check(events: &[Event], operations: &[Operation<'_>], demands: &De
     if !counts.is_empty() {
         finding.notes.push(format!("installed: {}", counts.join(", ")));
     }
-    for (class, why) in skipped {
-        finding.notes.push(format!("skipped: {class}: {why}"));
+    for (class, reason) in skipped {
+        finding.notes.push(format!("skipped: {class}: {reason}"));
     }
     finding
 }

@@ -23,7 +23,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
                 if let Some((before, seen)) = newest.get(cursor.sink.as_str())
                     && before.log <= cursor.log
                 {
-                    went_back(before, cursor, &[*seen, event.index], &mut finding);
+                    check_regression(before, cursor, &[*seen, event.index], &mut finding);
                 }
                 if newest.get(cursor.sink.as_str()).is_none_or(|(b, _)| b.log <= cursor.log) {
                     newest.insert(&cursor.sink, (cursor, event.index));
@@ -35,37 +35,38 @@ pub(super) fn check(events: &[Event]) -> Finding {
             _ => {}
         }
     }
-    finding.needs_something()
+    finding.unknown_if_empty()
 }
 
-fn went_back(before: &CursorSeen, now: &CursorSeen, events: &[u64], finding: &mut Finding) {
+fn check_regression(before: &CursorSeen, now: &CursorSeen, events: &[u64], finding: &mut Finding) {
     if now.acknowledged < before.acknowledged {
-        let says = format!(
+        let message = format!(
             "the cursor of {} went from {} at index {} back to {} at {}",
             now.sink, before.acknowledged, before.log, now.acknowledged, now.log
         );
-        finding.wrong(says, events);
+        finding.violation(message, events);
     }
     if now.epoch < before.epoch {
-        let says = format!(
+        let message = format!(
             "the cursor of {} was written in epoch {} after epoch {}",
             now.sink, now.epoch, before.epoch
         );
-        finding.wrong(says, events);
+        finding.violation(message, events);
     }
 }
 
 fn passed(sink: &Acknowledged, cursor: &CursorSeen, event: u64, finding: &mut Finding) {
-    let missing = (cursor.acknowledged > sink.whole).then_some(sink.whole + 1).or_else(|| {
-        let ahead = cursor.ahead.iter().flat_map(|(from, to)| *from..=*to);
-        ahead.into_iter().find(|sequence| !sink.has(*sequence))
-    });
+    let missing =
+        (cursor.acknowledged > sink.contiguous).then_some(sink.contiguous + 1).or_else(|| {
+            let ahead = cursor.ahead.iter().flat_map(|(from, to)| *from..=*to);
+            ahead.into_iter().find(|sequence| !sink.has(*sequence))
+        });
     if let Some(missing) = missing {
-        let says = format!(
+        let message = format!(
             "the cursor of {} is at {} {:?}, but event {missing} was never acknowledged: it would be lost",
             cursor.sink, cursor.acknowledged, cursor.ahead
         );
-        finding.wrong(says, &[event]);
+        finding.violation(message, &[event]);
     }
 }
 
@@ -73,23 +74,23 @@ fn passed(sink: &Acknowledged, cursor: &CursorSeen, event: u64, finding: &mut Fi
 #[derive(Default)]
 struct Acknowledged {
     /// Every sequence up to and including this one is acknowledged.
-    whole: u64,
+    contiguous: u64,
     /// Acknowledged sequences beyond the first gap.
     above: std::collections::BTreeSet<u64>,
 }
 
 impl Acknowledged {
     fn add(&mut self, sequence: u64) {
-        if sequence <= self.whole {
+        if sequence <= self.contiguous {
             return;
         }
         self.above.insert(sequence);
-        while self.above.remove(&(self.whole + 1)) {
-            self.whole += 1;
+        while self.above.remove(&(self.contiguous + 1)) {
+            self.contiguous += 1;
         }
     }
 
     fn has(&self, sequence: u64) -> bool {
-        sequence <= self.whole || self.above.contains(&sequence)
+        sequence <= self.contiguous || self.above.contains(&sequence)
     }
 }

@@ -44,7 +44,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
         truth.len(),
         sinks.len()
     ));
-    finding.needs_something()
+    finding.unknown_if_empty()
 }
 
 /// Checks that a document's first deliveries are in sequence without gaps, and that duplicates are
@@ -61,9 +61,9 @@ fn order<'h>(
     for (delivery, event) in deliveries {
         let (body, first) = *bodies.entry(&delivery.event).or_insert((&delivery.body, *event));
         if body != delivery.body {
-            let says =
+            let message =
                 format!("{sink}: event {} was redelivered with different bytes", delivery.event);
-            finding.wrong(says, &[first, *event]);
+            finding.violation(message, &[first, *event]);
         }
         if !seen.insert(&delivery.event) {
             repeated += 1;
@@ -71,11 +71,11 @@ fn order<'h>(
         }
         let (newest, before) = newest.entry(&delivery.document).or_insert((0, *event));
         if delivery.document_sequence != *newest + 1 {
-            let says = format!(
+            let message = format!(
                 "{sink}: {} received sequence number {} directly after {newest}",
                 delivery.document, delivery.document_sequence
             );
-            finding.wrong(says, &[*before, *event]);
+            finding.violation(message, &[*before, *event]);
         }
         (*newest, *before) = (delivery.document_sequence, *event);
     }
@@ -103,31 +103,31 @@ fn complete(
         let wanted = written.changes.iter();
         let other = arrived.iter().zip(wanted).find(|((got, _), wanted)| got != wanted);
         if let Some(((got, event), wanted)) = other {
-            let says = format!(
+            let message = format!(
                 "{sink}: {} has {got} instead of {wanted}, which {} wrote",
                 written.document, written.node
             );
-            finding.wrong(says, &[*event]);
+            finding.violation(message, &[*event]);
         } else if arrived.len() > written.changes.len() {
             let event = arrived[written.changes.len()].1;
-            let says = format!(
+            let message = format!(
                 "{sink}: received more changes than {} wrote to {}",
                 written.node, written.document
             );
-            finding.wrong(says, &[event]);
+            finding.violation(message, &[event]);
         } else if arrived.len() < written.changes.len() && drained {
-            let says = format!(
+            let message = format!(
                 "{sink}: lost {} of {} changes of {}, which {} wrote",
                 written.changes.len() - arrived.len(),
                 written.changes.len(),
                 written.document,
                 written.node
             );
-            finding.wrong(says, &[]);
+            finding.violation(message, &[]);
         }
     }
     for (document, changes) in arrived {
-        let says = format!("{sink}: no mesh node wrote {document}");
-        finding.wrong(says, &[changes[0].1]);
+        let message = format!("{sink}: no mesh node wrote {document}");
+        finding.violation(message, &[changes[0].1]);
     }
 }

@@ -22,9 +22,9 @@ pub(super) fn check(events: &[Event]) -> Finding {
                 let (other, seen) =
                     *terms.entry(member.term).or_insert((&member.node, event.index));
                 if other != member.node {
-                    let says =
+                    let message =
                         format!("{other} and {} both lead in term {}", member.node, member.term);
-                    finding.wrong(says, &[seen, event.index]);
+                    finding.violation(message, &[seen, event.index]);
                 }
             }
             What::Delivery(delivery) => {
@@ -36,9 +36,9 @@ pub(super) fn check(events: &[Event]) -> Finding {
                 }
                 let (other, seen) = *epochs.entry(epoch).or_insert((&delivery.from, event.index));
                 if other != delivery.from {
-                    let says =
+                    let message =
                         format!("{other} and {} both deliver in epoch {epoch}", delivery.from);
-                    finding.wrong(says, &[seen, event.index]);
+                    finding.violation(message, &[seen, event.index]);
                 }
             }
             What::Phase(name) if name == phase::DRAINED => drained = true,
@@ -54,7 +54,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
         terms.len(),
         epochs.len()
     ));
-    finding.needs_something()
+    finding.unknown_if_empty()
 }
 
 /// Returns the number of late deliveries. Each such event must also have been delivered earlier, or by the
@@ -81,11 +81,11 @@ fn late_work(
     }
     for (delivery, event) in late.iter().filter(|_| drained) {
         if counted.get(delivery.event.as_str()) == Some(&false) {
-            let says = format!(
+            let message = format!(
                 "{sink}: only a deposed leader delivered event {}, but it counted as delivered",
                 delivery.event
             );
-            finding.wrong(says, &[**event]);
+            finding.violation(message, &[**event]);
         }
     }
     late.len()

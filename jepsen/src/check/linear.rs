@@ -61,18 +61,18 @@ pub(super) fn check(registers: &Registered, versions: &Versions) -> Finding {
                 }
             }
             Decision::Not { explained, stuck } => {
-                let words = steps.iter().find(|step| step.event == stuck).map(Step::words);
-                let mut says = format!(
+                let description = steps.iter().find(|step| step.event == stuck).map(Step::describe);
+                let mut message = format!(
                     "{key}: no order explains the {} after {explained} other operations",
-                    words.unwrap_or_default()
+                    description.unwrap_or_default()
                 );
                 // If the log index went backward across registers, each register may still look correct by itself.
                 if in_order && versions.finding.verdict == Verdict::True {
-                    says.push_str(
+                    message.push_str(
                         "; the `versions` checker disagrees, so one of the two has a bug",
                     );
                 }
-                finding.wrong(says, &[stuck]);
+                finding.violation(message, &[stuck]);
             }
             Decision::GaveUp => given_up += 1,
         }
@@ -81,7 +81,7 @@ pub(super) fn check(registers: &Registered, versions: &Versions) -> Finding {
         finding.unknown(format!("{given_up} registers took more than {STEPS_MAX} steps"));
     }
     debug_assert!(finding.verdict != Verdict::False || finding.problems_total > 0);
-    finding.needs_something()
+    finding.unknown_if_empty()
 }
 
 /// An operation in the form that the search uses: values are numbers, and 0 means absent.
@@ -154,7 +154,7 @@ struct Search {
     /// For each entry: its operation, and whether it is a call.
     entries: Vec<(usize, bool)>,
     /// For each operation: the indexes of its call and return entries.
-    places: Vec<(usize, Option<usize>)>,
+    positions: Vec<(usize, Option<usize>)>,
     events: Vec<u64>,
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -176,12 +176,12 @@ impl Search {
         // constraint.
         times.sort_unstable();
         let entries: Vec<_> = times.iter().map(|(_, side, op)| (*op, *side == 0)).collect();
-        let mut places = vec![(0, None); ops.len()];
+        let mut positions = vec![(0, None); ops.len()];
         for (at, (op, is_call)) in entries.iter().enumerate() {
             if *is_call {
-                places[*op].0 = at;
+                positions[*op].0 = at;
             } else {
-                places[*op].1 = Some(at);
+                positions[*op].1 = Some(at);
             }
         }
         let count = entries.len();
@@ -193,7 +193,7 @@ impl Search {
             head: if count == 0 { END } else { 0 },
             ops,
             entries,
-            places,
+            positions,
         }
     }
 
@@ -223,7 +223,7 @@ impl Search {
     }
 
     fn lift(&mut self, op: usize) {
-        let (call, ended) = self.places[op];
+        let (call, ended) = self.positions[op];
         self.unlink(call);
         if let Some(ended) = ended {
             self.unlink(ended);
@@ -231,8 +231,8 @@ impl Search {
         }
     }
 
-    fn put_back(&mut self, op: usize) {
-        let (call, ended) = self.places[op];
+    fn unlift(&mut self, op: usize) {
+        let (call, ended) = self.positions[op];
         if let Some(ended) = ended {
             self.relink(ended);
             self.left += 1;
@@ -279,8 +279,8 @@ impl Search {
             };
             state = before;
             done[last / 64] &= !(1 << (last % 64));
-            self.put_back(last);
-            at = self.next[self.places[last].0];
+            self.unlift(last);
+            at = self.next[self.positions[last].0];
         }
         Searched { decision: Decision::Linearizable, steps }
     }

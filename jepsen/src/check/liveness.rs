@@ -16,11 +16,11 @@ pub(super) fn check(events: &[Event]) -> Finding {
                 phase::HEALED => healed = true,
                 phase::DRAINED => drained = true,
                 name => {
-                    if let Some(why) = name.strip_prefix(phase::STUCK) {
-                        let says = format!("the cluster did not recover in time{why}");
-                        finding.wrong(says, &[event.index]);
-                    } else if let Some(why) = name.strip_prefix(phase::BROKEN_OFF) {
-                        finding.unknown(format!("the run was aborted{why}"));
+                    if let Some(reason) = name.strip_prefix(phase::STUCK) {
+                        let message = format!("the cluster did not recover in time{reason}");
+                        finding.violation(message, &[event.index]);
+                    } else if let Some(reason) = name.strip_prefix(phase::BROKEN_OFF) {
+                        finding.unknown(format!("the run was aborted{reason}"));
                     }
                 }
             },
@@ -35,8 +35,8 @@ pub(super) fn check(events: &[Event]) -> Finding {
     if !healed || !drained {
         finding.unknown("the run ended before all faults were healed and the sinks were drained");
     } else if finding.checked < PROGRESS_MIN {
-        let says = format!("only {} changes were acknowledged after healing", finding.checked);
-        finding.wrong(says, &[]);
+        let message = format!("only {} changes were acknowledged after healing", finding.checked);
+        finding.violation(message, &[]);
     }
     finding
 }

@@ -104,21 +104,21 @@ impl Finding {
         }
     }
 
-    fn wrong(&mut self, says: impl Into<String>, events: &[u64]) {
+    fn violation(&mut self, message: impl Into<String>, events: &[u64]) {
         self.verdict = Verdict::False;
         self.problems_total += 1;
         if self.problems.len() < PROBLEMS_MAX {
-            self.problems.push(Problem { says: says.into(), events: events.to_vec() });
+            self.problems.push(Problem { says: message.into(), events: events.to_vec() });
         }
     }
 
-    fn unknown(&mut self, why: impl Into<String>) {
+    fn unknown(&mut self, reason: impl Into<String>) {
         self.verdict = self.verdict.max(Verdict::Unknown);
-        self.notes.push(why.into());
+        self.notes.push(reason.into());
     }
 
     /// Downgrades the verdict to `unknown` if nothing was checked.
-    fn needs_something(mut self) -> Self {
+    fn unknown_if_empty(mut self) -> Self {
         if self.checked == 0 && self.verdict == Verdict::True {
             let nothing = format!("there were no {} to check", self.unit);
             self.unknown(nothing);

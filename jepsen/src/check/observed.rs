@@ -12,7 +12,7 @@ pub(super) fn secrets(events: &[Event]) -> Finding {
         let What::Canary(scan) = &event.what else { continue };
         finding.checked += scan.bytes;
         for secret in &scan.found {
-            finding.wrong(
+            finding.violation(
                 format!("{secret} appears in plaintext in the {}", scan.place),
                 &[event.index],
             );
@@ -24,7 +24,7 @@ pub(super) fn secrets(events: &[Event]) -> Finding {
             ));
         }
     }
-    finding.needs_something()
+    finding.unknown_if_empty()
 }
 
 /// Checks that nodes at the same applied index have the same state.
@@ -40,17 +40,17 @@ pub(super) fn state(events: &[Event]) -> Finding {
             *states.entry(member.applied).or_insert((state, &member.node, event.index));
         compared += u64::from(node != member.node);
         if other != state {
-            let says = format!(
+            let message = format!(
                 "{node} and {} have different states at index {}",
                 member.node, member.applied
             );
-            finding.wrong(says, &[seen, event.index]);
+            finding.violation(message, &[seen, event.index]);
         }
     }
     if finding.checked > 0 && compared == 0 {
         finding.unknown("no two nodes were ever seen at the same index");
     }
-    finding.needs_something()
+    finding.unknown_if_empty()
 }
 
 /// Checks that no process panicked, and that none exited except because of a fault.
@@ -60,8 +60,8 @@ pub(super) fn processes(events: &[Event]) -> Finding {
         let What::Process(process) = &event.what else { continue };
         finding.checked += 1;
         if !process.excused {
-            let says = format!("{} {}: {}", process.node, process.event, process.detail);
-            finding.wrong(says, &[event.index]);
+            let message = format!("{} {}: {}", process.node, process.event, process.detail);
+            finding.violation(message, &[event.index]);
         }
     }
     // Unlike other checkers, this one passes without any event to check.

@@ -96,7 +96,7 @@ impl Step {
     }
 
     /// Describes the operation for a report.
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let what = match &self.action {
             Action::Create(value) => format!("create with {value}"),
             Action::Write(value) => format!("write of {value}"),

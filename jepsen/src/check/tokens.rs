@@ -20,39 +20,41 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
     let mut finding = Finding::new("tokens", "enrollment requests");
     let mut tokens: BTreeMap<&str, Token<'_>> = BTreeMap::new();
     for operation in operations {
-        let What::Enroll(asked) = &operation.last().what else { continue };
+        let What::Enroll(enrollment) = &operation.last().what else { continue };
         finding.checked += 1;
-        let token = tokens.entry(&asked.token).or_default();
-        token.uses_max = asked.uses_max;
+        let token = tokens.entry(&enrollment.token).or_default();
+        token.uses_max = enrollment.uses_max;
         token.last = operation.last().index;
         match operation.outcome() {
             Outcome::Done => {
-                token.admitted.insert(&asked.device);
+                token.admitted.insert(&enrollment.device);
             }
             Outcome::Unknown => {
-                token.unknown.insert(&asked.device);
+                token.unknown.insert(&enrollment.device);
             }
             Outcome::Refused => {
-                let refused = asked.error.as_ref().is_some_and(|e| e.contains("token_refused"));
-                if refused && token.spent.is_none() {
+                let rejected =
+                    enrollment.error.as_ref().is_some_and(|e| e.contains("token_refused"));
+                if rejected && token.spent.is_none() {
                     token.spent = Some(operation.last().index);
                 }
             }
         }
     }
     for (id, token) in &tokens {
-        let (admitted, most) = (token.admitted.len(), token.uses_max);
-        if admitted > most {
-            let says = format!("token {id} allows {most} devices but admitted {admitted}");
-            finding.wrong(says, &[token.last]);
+        let (admitted, uses_max) = (token.admitted.len(), token.uses_max);
+        if admitted > uses_max {
+            let message = format!("token {id} allows {uses_max} devices but admitted {admitted}");
+            finding.violation(message, &[token.last]);
         }
         let used = token.admitted.union(&token.unknown).count();
-        if let Some(spent) = token.spent.filter(|_| used < most) {
-            let says =
-                format!("token {id} allows {most} devices but was rejected after at most {used}");
-            finding.wrong(says, &[spent]);
+        if let Some(spent) = token.spent.filter(|_| used < uses_max) {
+            let message = format!(
+                "token {id} allows {uses_max} devices but was rejected after at most {used}"
+            );
+            finding.violation(message, &[spent]);
         }
     }
     finding.notes.push(format!("{} tokens", tokens.len()));
-    finding.needs_something()
+    finding.unknown_if_empty()
 }

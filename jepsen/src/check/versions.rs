@@ -35,7 +35,7 @@ pub(super) fn check(registers: &Registered) -> Versions {
             wrong.insert(key.clone());
         }
     }
-    Versions { finding: finding.needs_something(), wrong }
+    Versions { finding: finding.unknown_if_empty(), wrong }
 }
 
 /// Checks that no operation has a lower index than one that ended before it began.
@@ -59,9 +59,12 @@ fn time(registers: &Registered, finding: &mut Finding) {
             _ => step.log <= newest.log,
         };
         if back {
-            let says =
-                format!("index went backward: {} was followed by {}", newest.words(), step.words());
-            finding.wrong(says, &[newest.event, step.event]);
+            let message = format!(
+                "index went backward: {} was followed by {}",
+                newest.describe(),
+                step.describe()
+            );
+            finding.violation(message, &[newest.event, step.event]);
         }
     }
 }
@@ -85,9 +88,9 @@ fn register(key: &str, steps: &[Step], finding: &mut Finding) {
     let mut note = |at: u64, value, event, finding: &mut Finding| {
         let known = changes.entry(at).or_insert(ObservedChange { value, event });
         if known.value != value {
-            let (one, other) = (shown(known.value), shown(value));
-            let says = format!("{key}: {one} and {other} both at index {at}");
-            finding.wrong(says, &[known.event, event]);
+            let (one, other) = (display(known.value), display(value));
+            let message = format!("{key}: {one} and {other} both at index {at}");
+            finding.violation(message, &[known.event, event]);
         }
     };
     for step in steps {
@@ -105,14 +108,14 @@ fn register(key: &str, steps: &[Step], finding: &mut Finding) {
             _ => {}
         }
     }
-    let mut places: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut indexes: BTreeMap<&str, u64> = BTreeMap::new();
     for (at, known) in &changes {
         if let Some(value) = known.value
-            && let Some(before) = places.insert(value, *at)
+            && let Some(before) = indexes.insert(value, *at)
         {
-            let says =
+            let message =
                 format!("{key}: {value} was written once, but appears at {before} and at {at}");
-            finding.wrong(says, &[known.event]);
+            finding.violation(message, &[known.event]);
         }
     }
     for step in steps {
@@ -120,22 +123,23 @@ fn register(key: &str, steps: &[Step], finding: &mut Finding) {
     }
 }
 
-fn shown(value: Option<&str>) -> &str {
+fn display(value: Option<&str>) -> &str {
     value.unwrap_or("nothing")
 }
 
 /// Checks that a value that was read comes from a write that had started and was not rejected.
 fn origin(key: &str, value: &str, read: &Step, writer: Option<&Step>, finding: &mut Finding) {
     let Some(writer) = writer else {
-        finding.wrong(format!("{key}: {value} was read but never written"), &[read.event]);
+        finding.violation(format!("{key}: {value} was read but never written"), &[read.event]);
         return;
     };
     if writer.outcome == Outcome::Refused {
-        let says = format!("{key}: the {} was rejected, but its value was read", writer.words());
-        finding.wrong(says, &[writer.event, read.event]);
+        let message =
+            format!("{key}: the {} was rejected, but its value was read", writer.describe());
+        finding.violation(message, &[writer.event, read.event]);
     } else if writer.began > read.ended {
-        let says = format!("{key}: {value} was read before it was written");
-        finding.wrong(says, &[writer.event, read.event]);
+        let message = format!("{key}: {value} was read before it was written");
+        finding.violation(message, &[writer.event, read.event]);
     }
 }
 
@@ -151,11 +155,11 @@ fn preconditions(
     if let Action::Read(Some(value)) = &step.action {
         let Some((at, newest)) = changes.range(..=log).next_back() else { return };
         if Some(*at) != step.revision {
-            let says = format!(
+            let message = format!(
                 "{key}: read of {value} at index {log}, but the register has held {} since index {at}",
-                shown(newest.value)
+                display(newest.value)
             );
-            finding.wrong(says, &[newest.event, step.event]);
+            finding.violation(message, &[newest.event, step.event]);
         }
         return;
     }
@@ -172,7 +176,7 @@ fn preconditions(
     let held = before.and_then(|(_, known)| known.value);
     let fault = match &step.action {
         Action::Create(_) if held.is_some() && !hidden(|a| matches!(a, Action::Delete)) => {
-            Some(format!("the register already held {}", shown(held)))
+            Some(format!("the register already held {}", display(held)))
         }
         Action::Write(_) | Action::Delete
             if held.is_none() && !hidden(|a| matches!(a, Action::Create(_))) =>
@@ -182,7 +186,7 @@ fn preconditions(
         Action::Cas(..) if before.map(|(at, _)| *at) != step.revision => Some(format!(
             "it expected revision {}, and the register has held {} since index {}",
             step.revision.unwrap_or_default(),
-            shown(held),
+            display(held),
             before.map_or(0, |(at, _)| *at)
         )),
         _ => None,
@@ -190,7 +194,7 @@ fn preconditions(
     if let Some(fault) = fault {
         let mut events = vec![step.event];
         events.extend(before.map(|(_, known)| known.event));
-        finding.wrong(format!("{key}: {} succeeded, but {fault}", step.words()), &events);
+        finding.violation(format!("{key}: {} succeeded, but {fault}", step.describe()), &events);
     }
 }
 

@@ -70,8 +70,8 @@ pub enum Silence {
 impl std::fmt::Display for Silence {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::NotSent(why) => write!(formatter, "not sent: {why}"),
-            Self::Lost(why) => write!(formatter, "no response: {why}"),
+            Self::NotSent(reason) => write!(formatter, "not sent: {reason}"),
+            Self::Lost(reason) => write!(formatter, "no response: {reason}"),
         }
     }
 }
@@ -80,7 +80,7 @@ impl std::fmt::Display for Silence {
 pub struct Client {
     address: SocketAddr,
     token: String,
-    patience: Duration,
+    timeout: Duration,
     connection: Option<BufReader<TcpStream>>,
 }
 
@@ -97,11 +97,11 @@ pub struct Request<'r> {
 }
 
 impl Client {
-    /// Returns a client for one node, with `patience` as its request timeout. An empty token makes the client
+    /// Returns a client for one node, with `timeout` as its request timeout. An empty token makes the client
     /// anonymous.
     #[must_use]
-    pub fn new(address: SocketAddr, token: &str, patience: Duration) -> Self {
-        Self { address, token: token.to_owned(), patience, connection: None }
+    pub fn new(address: SocketAddr, token: &str, timeout: Duration) -> Self {
+        Self { address, token: token.to_owned(), timeout, connection: None }
     }
 
     /// Switches to another node.
@@ -125,7 +125,7 @@ impl Client {
     /// # Errors
     /// No response arrives before the timeout.
     pub fn send(&mut self, request: &Request<'_>) -> Result<Answer, Silence> {
-        let until = Instant::now() + self.patience;
+        let until = Instant::now() + self.timeout;
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect()?,
@@ -150,27 +150,27 @@ impl Client {
         }
         let bytes = format!("{head}\r\n{body}");
         connection.get_mut().write_all(bytes.as_bytes()).map_err(lost)?;
-        let answer = receive(&mut connection, until).map_err(lost)?;
-        if answer.header("connection") != Some("close") {
+        let response = receive(&mut connection, until).map_err(lost)?;
+        if response.header("connection") != Some("close") {
             self.connection = Some(connection);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn connect(&self) -> Result<BufReader<TcpStream>, Silence> {
         let failed = |error: std::io::Error| Silence::NotSent(error.to_string());
-        let timeout = CONNECT_TIMEOUT.min(self.patience);
+        let timeout = CONNECT_TIMEOUT.min(self.timeout);
         let stream = TcpStream::connect_timeout(&self.address, timeout).map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
-        stream.set_write_timeout(Some(self.patience)).map_err(failed)?;
+        stream.set_write_timeout(Some(self.timeout)).map_err(failed)?;
         Ok(BufReader::new(stream))
     }
 }
 
 fn receive(connection: &mut BufReader<TcpStream>, until: Instant) -> std::io::Result<Answer> {
-    let mut answer = Answer::default();
+    let mut response = Answer::default();
     let status = line(connection, until)?;
-    answer.status =
+    response.status =
         status.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(|| {
             std::io::Error::other(if status.is_empty() { "closed".to_owned() } else { status })
         })?;
@@ -180,23 +180,23 @@ fn receive(connection: &mut BufReader<TcpStream>, until: Instant) -> std::io::Re
             break;
         }
         if let Some((name, value)) = line.split_once(':') {
-            answer.headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
+            response.headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
         }
     }
-    if answer.header("transfer-encoding") == Some("chunked") {
+    if response.header("transfer-encoding") == Some("chunked") {
         loop {
             let size = line(connection, until)?;
             let size = usize::from_str_radix(size.trim(), 16).map_err(std::io::Error::other)?;
-            part(connection, size, until, &mut answer.body)?;
+            part(connection, size, until, &mut response.body)?;
             line(connection, until)?;
             if size == 0 {
-                return Ok(answer);
+                return Ok(response);
             }
         }
     }
-    let length = answer.header("content-length").and_then(|text| text.parse().ok()).unwrap_or(0);
-    part(connection, length, until, &mut answer.body)?;
-    Ok(answer)
+    let length = response.header("content-length").and_then(|text| text.parse().ok()).unwrap_or(0);
+    part(connection, length, until, &mut response.body)?;
+    Ok(response)
 }
 
 /// Sets the read timeout to the time remaining. The deadline covers the whole response, so that a slow link

@@ -28,11 +28,11 @@ const HTTP_PORT: u16 = 8080;
 const PEER_PORT: u16 = 7400;
 const MESH_PORT: u16 = 11204;
 /// Timeout for the harness's own requests.
-const PATIENCE: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the supervisor waits before restarting nodes that have exited.
 const RESTART_DELAY: Duration = Duration::from_millis(300);
 /// A node's exit within this time after a fault on that node is attributed to the fault.
-const EXCUSE_LASTS: Duration = Duration::from_secs(20);
+const EXIT_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// The configuration of a run's gateway nodes.
 pub struct Plan {
@@ -93,21 +93,21 @@ impl Cluster {
         let sinks = Path::new(isolation::ROOM).join("file-sinks");
         std::fs::create_dir_all(&sinks)?;
         let hosts: Vec<_> =
-            (0..plan.places).map(|place| network::address(place).to_string()).collect();
+            (0..plan.places).map(|index| network::address(index).to_string()).collect();
         let secrets = Path::new(isolation::ROOM).join("tls");
         files::certificates(&secrets, &hosts)?;
         let peers: Vec<_> =
             hosts.iter().take(plan.first).map(|host| format!("{host}:{PEER_PORT}")).collect();
         let key = if plan.seals { ("PEAT_KEK", KEK) } else { ("PEAT_KEY_PROVIDER", "plaintext") };
         let mut nodes = Vec::new();
-        for (place, host) in hosts.iter().enumerate() {
-            let name = network.name(place);
+        for (index, host) in hosts.iter().enumerate() {
+            let name = network.name(index);
             let disk = Disk::make(name).with_context(|| format!("create the disk of {name}"))?;
             let data = disk.mount.join("data").display().to_string();
             let log = plan.directory.join(format!("{name}.log"));
-            let mut node = Node::new(name, disk, log, plan.binary.clone(), network.enter(place));
+            let mut node = Node::new(name, disk, log, plan.binary.clone(), network.enter(index));
             let tls = |file: &str| secrets.join(file).display().to_string();
-            let first = if place < plan.first { "PEAT_INITIAL_PEERS" } else { "PEAT_JOIN" };
+            let first = if index < plan.first { "PEAT_INITIAL_PEERS" } else { "PEAT_JOIN" };
             for (variable, value) in [
                 ("PEAT_GATEWAY_BIND", format!("{host}:{HTTP_PORT}")),
                 ("PEAT_HTTP_ADVERTISE", format!("http://{host}:{HTTP_PORT}")),
@@ -140,7 +140,7 @@ impl Cluster {
             if plan.clocks {
                 node.fake_clock(&Path::new(isolation::ROOM).join(format!("{name}.clock")))?;
             }
-            node.wanted = place < plan.first;
+            node.wanted = index < plan.first;
             nodes.push(Mutex::new(node));
         }
         let excuses = Mutex::new(vec![None; nodes.len()]);
@@ -153,8 +153,8 @@ impl Cluster {
     /// # Errors
     /// A process can't be started.
     pub fn start(self: &Arc<Self>) -> Result<()> {
-        for place in 0..self.nodes.len() {
-            let mut node = self.node(place);
+        for host in 0..self.nodes.len() {
+            let mut node = self.node(host);
             if node.wanted {
                 node.start()?;
             }
@@ -168,8 +168,8 @@ impl Cluster {
     }
 
     /// Locks a node, so that no other thread acts on it concurrently.
-    pub fn node(&self, place: Place) -> MutexGuard<'_, Node> {
-        self.nodes[place].lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn node(&self, host: Place) -> MutexGuard<'_, Node> {
+        self.nodes[host].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the number of node slots.
@@ -180,27 +180,27 @@ impl Cluster {
 
     /// The control group of a node.
     #[must_use]
-    pub fn group(&self, place: Place) -> cgroup::Group {
-        cgroup::Group::of(self.network.name(place))
+    pub fn group(&self, host: Place) -> cgroup::Group {
+        cgroup::Group::of(self.network.name(host))
     }
 
-    /// Attributes this node's exits to a fault, from now until a while after `lasts`.
-    pub fn excuse(&self, place: Place, lasts: Duration) {
-        let until = Instant::now() + lasts + EXCUSE_LASTS;
+    /// Attributes this node's exits to a fault, from now until a while after `duration`.
+    pub fn excuse(&self, host: Place, duration: Duration) {
+        let until = Instant::now() + duration + EXIT_GRACE_PERIOD;
         let mut excuses = self.excuses.lock().unwrap_or_else(PoisonError::into_inner);
-        excuses[place] = excuses[place].max(Some(until));
+        excuses[host] = excuses[host].max(Some(until));
     }
 
     /// Restarts nodes that have exited, as systemd or Kubernetes would.
     fn supervise(&self) {
         while self.running.load(Ordering::SeqCst) {
             std::thread::sleep(RESTART_DELAY);
-            for place in 0..self.nodes.len() {
+            for host in 0..self.nodes.len() {
                 // Skip a node that another thread has locked.
-                let Ok(mut node) = self.nodes[place].try_lock() else { continue };
+                let Ok(mut node) = self.nodes[host].try_lock() else { continue };
                 if let Some(status) = node.ended() {
                     let excuses = self.excuses.lock().unwrap_or_else(PoisonError::into_inner);
-                    let excused = excuses[place].is_some_and(|until| Instant::now() < until);
+                    let excused = excuses[host].is_some_and(|until| Instant::now() < until);
                     let seen = ProcessSeen {
                         node: node.name.clone(),
                         event: "ended".to_owned(),
@@ -219,8 +219,8 @@ impl Cluster {
     /// Kills all nodes.
     pub fn stop(&self) {
         self.running.store(false, Ordering::SeqCst);
-        for place in 0..self.nodes.len() {
-            let mut node = self.node(place);
+        for host in 0..self.nodes.len() {
+            let mut node = self.node(host);
             node.wanted = false;
             node.kill();
         }
@@ -228,14 +228,14 @@ impl Cluster {
 
     /// Returns the address of a node's API.
     #[must_use]
-    pub fn address(place: Place) -> SocketAddr {
-        SocketAddr::new(network::address(place), HTTP_PORT)
+    pub fn address(host: Place) -> SocketAddr {
+        SocketAddr::new(network::address(host), HTTP_PORT)
     }
 
     /// Returns a client for the harness's own requests to a node.
     #[must_use]
-    pub fn client(place: Place) -> Client {
-        Client::new(Self::address(place), ADMIN_TOKEN, PATIENCE)
+    pub fn client(host: Place) -> Client {
+        Client::new(Self::address(host), ADMIN_TOKEN, REQUEST_TIMEOUT)
     }
 
     /// Sends a request to each node in turn until it succeeds or `limit` elapses.
@@ -254,11 +254,11 @@ impl Cluster {
         let headers = [("idempotency-key", key)];
         let headers = if method == "GET" { &headers[..0] } else { &headers[..] };
         let mut last = String::new();
-        for place in (0..self.nodes.len()).cycle() {
+        for host in (0..self.nodes.len()).cycle() {
             let request = Request { method, path, headers, body };
-            match Self::client(place).send(&request) {
-                Ok(answer) if answer.status < 300 => return Ok(answer),
-                Ok(answer) => last = String::from_utf8_lossy(&answer.body).into_owned(),
+            match Self::client(host).send(&request) {
+                Ok(response) if response.status < 300 => return Ok(response),
+                Ok(response) => last = String::from_utf8_lossy(&response.body).into_owned(),
                 Err(silence) => last = silence.to_string(),
             }
             if Instant::now() > until {
@@ -273,20 +273,20 @@ impl Cluster {
     ///
     /// # Errors
     /// The node doesn't return the cluster status.
-    pub fn members_at(&self, place: Place) -> Result<Vec<Member>> {
-        let answer = Self::client(place).get("/cluster?consistency=stale");
-        let answer = answer.map_err(|silence| anyhow!("{silence}"))?;
-        if answer.status != 200 {
-            bail!("{}", answer.summary());
+    pub fn members_at(&self, host: Place) -> Result<Vec<Member>> {
+        let response = Self::client(host).get("/cluster?consistency=stale");
+        let response = response.map_err(|silence| anyhow!("{silence}"))?;
+        if response.status != 200 {
+            bail!("{}", response.summary());
         }
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let nodes = answer.json()["nodes"].as_array().cloned().unwrap_or_default();
+        let nodes = response.json()["nodes"].as_array().cloned().unwrap_or_default();
         Ok(nodes
             .iter()
             .map(|row| Member {
                 id: text(&row["node_id"]),
                 place: (0..self.nodes.len())
-                    .find(|place| row["address"] == format!("http://{}", Self::address(*place))),
+                    .find(|host| row["address"] == format!("http://{}", Self::address(*host))),
                 role: text(&row["role"]),
                 voter: row["voter"] == true,
                 term: row["term"].as_u64().unwrap_or_default(),
@@ -303,12 +303,12 @@ impl Cluster {
     pub fn members(&self, limit: Duration) -> Result<Vec<Member>> {
         let until = Instant::now() + limit;
         let mut last = anyhow!("there are no nodes");
-        for place in (0..self.nodes.len()).cycle() {
-            match self.members_at(place) {
+        for host in (0..self.nodes.len()).cycle() {
+            match self.members_at(host) {
                 Ok(members) if members.iter().any(|member| member.role == "leader") => {
                     return Ok(members);
                 }
-                Ok(_) => last = anyhow!("{} reports no leader", self.network.name(place)),
+                Ok(_) => last = anyhow!("{} reports no leader", self.network.name(host)),
                 Err(error) => last = error,
             }
             if Instant::now() > until {
@@ -333,15 +333,15 @@ impl Cluster {
     ///
     /// # Errors
     /// The replacement isn't finished within `limit`.
-    pub fn replace(&self, place: Place, limit: Duration) -> Result<()> {
+    pub fn replace(&self, host: Place, limit: Duration) -> Result<()> {
         let until = Instant::now() + limit;
         {
-            let mut node = self.node(place);
+            let mut node = self.node(host);
             node.kill();
             node.disk.wipe()?;
             // Only initial members get the initial peers; a replacement joins.
             node.environment.remove("PEAT_INITIAL_PEERS");
-            let others = (0..self.nodes.len()).filter(|other| *other != place);
+            let others = (0..self.nodes.len()).filter(|other| *other != host);
             let others = others.map(|other| format!("{}:{PEER_PORT}", network::address(other)));
             node.environment.insert("PEAT_JOIN".to_owned(), others.collect::<Vec<_>>().join(","));
             node.start()?;
@@ -349,16 +349,15 @@ impl Cluster {
         let mut last = anyhow!("the node did not rejoin");
         while Instant::now() < until {
             std::thread::sleep(Duration::from_millis(200));
-            let Ok(members) = self.members(PATIENCE) else { continue };
-            let here: Vec<_> =
-                members.iter().filter(|member| member.place == Some(place)).collect();
+            let Ok(members) = self.members(REQUEST_TIMEOUT) else { continue };
+            let here: Vec<_> = members.iter().filter(|member| member.place == Some(host)).collect();
             let new = here.iter().find(|member| !member.voter);
             let old = here.iter().find(|member| member.voter);
             match (new, old) {
                 (Some(new), Some(old)) => {
                     let path = format!("/cluster/members/{}/promote", new.id);
                     let body = json!({ "replaces": old.id });
-                    if let Err(error) = self.request("POST", &path, Some(&body), PATIENCE) {
+                    if let Err(error) = self.request("POST", &path, Some(&body), REQUEST_TIMEOUT) {
                         last = error;
                     }
                 }
@@ -366,6 +365,6 @@ impl Cluster {
                 _ => {}
             }
         }
-        Err(last.context(format!("rejoin {} to the cluster", self.network.name(place))))
+        Err(last.context(format!("rejoin {} to the cluster", self.network.name(host))))
     }
 }

@@ -51,8 +51,8 @@ pub fn collect(root: &Path, sink: &str, recorder: &Recorder) -> Result<usize> {
         let epoch = name.split(['.', '-']).next().and_then(|number| number.parse().ok());
         let bytes = std::fs::read(&path).with_context(|| format!("read {}", path.display()))?;
         // A torn last line was never acknowledged.
-        let whole = bytes.split_inclusive(|byte| *byte == b'\n');
-        for line in whole.filter_map(|line| line.strip_suffix(b"\n")) {
+        let raw_lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        for line in raw_lines.filter_map(|line| line.strip_suffix(b"\n")) {
             let delivery = delivery(line).with_context(|| format!("in {}", path.display()))?;
             let seen = Delivery { sink: sink.to_owned(), epoch, acknowledged: true, ..delivery };
             recorder.saw(sink, What::Delivery(seen));

@@ -20,9 +20,9 @@ use crate::history::{Delivery, What};
 
 const PORT: u16 = 4222;
 /// Timeout for the server to start listening.
-const START_LIMIT: Duration = Duration::from_secs(10);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of message requests that are pipelined before their responses are read.
-const ASKED_AT_ONCE: u64 = 200;
+const PIPELINE_DEPTH: u64 = 200;
 
 /// A running server.
 pub struct Nats {
@@ -54,7 +54,7 @@ impl Nats {
             .spawn()
             .context("start nats-server")?;
         let nats = Self { address, network: network.clone(), child };
-        until(START_LIMIT, Duration::from_millis(50), || nats.connect())?;
+        until(START_TIMEOUT, Duration::from_millis(50), || nats.connect())?;
         Ok(nats)
     }
 
@@ -82,22 +82,22 @@ impl Nats {
     /// The server doesn't respond, or its response is invalid.
     pub fn collect(&self, sink: &str, recorder: &Recorder) -> Result<usize> {
         let mut connection = self.connect()?;
-        let names = connection.ask("$JS.API.STREAM.NAMES", &json!({}))?;
+        let names = connection.request("$JS.API.STREAM.NAMES", &json!({}))?;
         let mut count = 0;
         for name in names["streams"].as_array().into_iter().flatten() {
             let name = name.as_str().unwrap_or_default();
-            let info = connection.ask(&format!("$JS.API.STREAM.INFO.{name}"), &json!({}))?;
+            let info = connection.request(&format!("$JS.API.STREAM.INFO.{name}"), &json!({}))?;
             let number = |field: &str| info["state"][field].as_u64().unwrap_or_default();
             let (mut next, last) = (number("first_seq").max(1), number("last_seq"));
             while next <= last {
-                let end = (next + ASKED_AT_ONCE).min(last + 1);
+                let end = (next + PIPELINE_DEPTH).min(last + 1);
                 for sequence in next..end {
                     let subject = format!("$JS.API.STREAM.MSG.GET.{name}");
                     connection.publish(&subject, &json!({ "seq": sequence }))?;
                 }
                 for _ in next..end {
-                    let answer = connection.answer()?;
-                    let Some(data) = answer["message"]["data"].as_str() else { continue };
+                    let response = connection.response()?;
+                    let Some(data) = response["message"]["data"].as_str() else { continue };
                     let seen = delivery(&STANDARD.decode(data)?)?;
                     let sink = sink.to_owned();
                     let seen = Delivery { sink, acknowledged: true, ..seen };
@@ -140,13 +140,13 @@ impl Connection {
         self.write(&format!("PUB {subject} answers.1 {}\r\n{body}\r\n", body.len()))
     }
 
-    fn ask(&mut self, subject: &str, body: &Value) -> Result<Value> {
+    fn request(&mut self, subject: &str, body: &Value) -> Result<Value> {
         self.publish(subject, body)?;
-        self.answer()
+        self.response()
     }
 
     /// Reads the next message: `MSG <subject> <id> <bytes>`.
-    fn answer(&mut self) -> Result<Value> {
+    fn response(&mut self) -> Result<Value> {
         loop {
             let line = self.line()?;
             if line == "PING" {

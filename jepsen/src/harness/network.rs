@@ -41,22 +41,22 @@ impl Network {
     pub fn make(nodes: usize, search: Wanted, seed: u64) -> Result<Self> {
         let mut names: Vec<String> = (1..=nodes).map(|number| format!("n{number}")).collect();
         names.extend(OTHERS.map(str::to_owned));
-        let places = names.len();
+        let host_count = names.len();
         let network = Self {
             names: Arc::new(names),
-            links: Arc::new(Mutex::new(vec![vec![Link::default(); places]; places])),
+            links: Arc::new(Mutex::new(vec![vec![Link::default(); host_count]; host_count])),
             nodes,
             counts: Arc::default(),
             found: Arc::default(),
         };
         let mut devices = Vec::new();
-        for place in 0..places {
-            run("ip", &["netns", "add", network.name(place)])?;
-            let device = network.within(place, || system::tap("eth0"))?;
+        for host in 0..host_count {
+            run("ip", &["netns", "add", network.name(host)])?;
+            let device = network.within(host, || system::tap("eth0"))?;
             devices.push(
-                device.with_context(|| format!("create a device for {}", network.name(place)))?,
+                device.with_context(|| format!("create a device for {}", network.name(host)))?,
             );
-            network.configure(place)?;
+            network.configure(host)?;
         }
         let switch = Switch {
             devices,
@@ -74,24 +74,24 @@ impl Network {
 
     /// Configures the interface with static neighbor entries, so that a partition doesn't look like an ARP
     /// failure.
-    fn configure(&self, place: Place) -> Result<()> {
+    fn configure(&self, host: Place) -> Result<()> {
         let mut batch = format!(
             "link set lo up\nlink set eth0 address {} mtu 9000\naddr add {}/24 dev eth0\nlink set eth0 up\n",
-            hardware(place),
-            address(place)
+            hardware(host),
+            address(host)
         );
-        for other in (0..self.names.len()).filter(|other| *other != place) {
+        for other in (0..self.names.len()).filter(|other| *other != host) {
             let (address, hardware) = (address(other), hardware(other));
             writeln!(batch, "neigh add {address} lladdr {hardware} dev eth0 nud permanent")?;
         }
-        feed("ip", &["-netns", self.name(place), "-batch", "-"], &batch)?;
+        feed("ip", &["-netns", self.name(host), "-batch", "-"], &batch)?;
         Ok(())
     }
 
     /// Returns a namespace's name.
     #[must_use]
-    pub fn name(&self, place: Place) -> &str {
-        &self.names[place]
+    pub fn name(&self, host: Place) -> &str {
+        &self.names[host]
     }
 
     /// Returns the number of gateway nodes, which have the first namespaces.
@@ -120,24 +120,20 @@ impl Network {
 
     /// Returns the prefix that runs a command in a namespace.
     #[must_use]
-    pub fn enter(&self, place: Place) -> Vec<String> {
-        vec![
-            "nsenter".to_owned(),
-            format!("--net=/run/netns/{}", self.name(place)),
-            "--".to_owned(),
-        ]
+    pub fn enter(&self, host: Place) -> Vec<String> {
+        vec!["nsenter".to_owned(), format!("--net=/run/netns/{}", self.name(host)), "--".to_owned()]
     }
 
     /// Runs `work` on a new thread in a network namespace, and waits for the result.
     ///
     /// # Errors
     /// The namespace can't be entered, or the thread panics.
-    pub fn within<T: Send>(&self, place: Place, work: impl FnOnce() -> T + Send) -> Result<T> {
+    pub fn within<T: Send>(&self, host: Place, work: impl FnOnce() -> T + Send) -> Result<T> {
         std::thread::scope(|scope| {
-            let thread = scope.spawn(|| self.move_to(place).map(|()| work()));
+            let thread = scope.spawn(|| self.move_to(host).map(|()| work()));
             thread
                 .join()
-                .map_err(|_| anyhow!("the thread in namespace {} panicked", self.name(place)))?
+                .map_err(|_| anyhow!("the thread in namespace {} panicked", self.name(host)))?
         })
     }
 
@@ -147,7 +143,7 @@ impl Network {
     /// A thread can't be spawned.
     pub fn spawn(
         &self,
-        place: Place,
+        host: Place,
         name: &str,
         work: impl FnOnce() + Send + 'static,
     ) -> Result<std::thread::JoinHandle<()>> {
@@ -155,7 +151,7 @@ impl Network {
         std::thread::Builder::new()
             .name(name.to_owned())
             .spawn(move || {
-                network.move_to(place).expect("the harness can enter its own namespaces");
+                network.move_to(host).expect("the harness can enter its own namespaces");
                 work();
             })
             .with_context(|| format!("start {name}"))
@@ -165,12 +161,12 @@ impl Network {
     ///
     /// # Errors
     /// The namespace can't be entered.
-    pub fn settle(&self, place: Place) -> Result<()> {
-        self.move_to(place)
+    pub fn settle(&self, host: Place) -> Result<()> {
+        self.move_to(host)
     }
 
-    fn move_to(&self, place: Place) -> Result<()> {
-        let path = format!("/run/netns/{}", self.name(place));
+    fn move_to(&self, host: Place) -> Result<()> {
+        let path = format!("/run/netns/{}", self.name(host));
         let namespace = File::open(&path).with_context(|| format!("open {path}"))?;
         move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
             .with_context(|| format!("enter {path}"))
@@ -201,14 +197,14 @@ pub fn between(left: &[Place], right: &[Place]) -> Vec<(Place, Place)> {
 
 /// Returns a namespace's IP address.
 #[must_use]
-pub fn address(place: Place) -> IpAddr {
-    Ipv4Addr::new(10, 78, 0, number(place)).into()
+pub fn address(host: Place) -> IpAddr {
+    Ipv4Addr::new(10, 78, 0, number(host)).into()
 }
 
-fn hardware(place: Place) -> String {
-    format!("02:00:00:00:00:{:02x}", number(place))
+fn hardware(host: Place) -> String {
+    format!("02:00:00:00:00:{:02x}", number(host))
 }
 
-fn number(place: Place) -> u8 {
-    u8::try_from(place + 1).unwrap_or(u8::MAX)
+fn number(host: Place) -> u8 {
+    u8::try_from(host + 1).unwrap_or(u8::MAX)
 }

@@ -111,13 +111,13 @@ impl Node {
         }
         let log =
             File::options().create(true).append(true).open(&self.log).context("open the log")?;
-        let mut words = self.through.clone();
+        let mut arguments = self.through.clone();
         if let Some(files) = self.files_max {
-            words.extend(["prlimit".to_owned(), format!("--nofile={files}")]);
+            arguments.extend(["prlimit".to_owned(), format!("--nofile={files}")]);
         }
-        words.push(self.binary.display().to_string());
-        let mut command = Command::new(&words[0]);
-        command.args(&words[1..]).arg("serve");
+        arguments.push(self.binary.display().to_string());
+        let mut command = Command::new(&arguments[0]);
+        command.args(&arguments[1..]).arg("serve");
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("PEAT_")) {
             command.env_remove(name);
         }

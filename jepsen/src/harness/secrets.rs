@@ -10,7 +10,7 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use rustix::fs::SeekFrom;
 
 /// Number of a secret's bytes that are compared; enough to rule out a chance match.
-const FORM_BYTES: usize = 16;
+const ENCODING_BYTES: usize = 16;
 /// Distance between scanned positions. Each encoding is indexed by one fragment per offset within a stride.
 const STRIDE: usize = 8;
 /// Size of an indexed fragment.
@@ -24,7 +24,7 @@ pub const CONTROL: &str = "control-5f0c1a-in-clear";
 /// An index of secrets in all their encodings.
 #[derive(Debug, Default)]
 pub struct Search {
-    forms: Vec<(String, [u8; FORM_BYTES])>,
+    encodings: Vec<(String, [u8; ENCODING_BYTES])>,
     /// Maps a fragment's hash to the encodings that contain it, and its offset in each.
     parts: Vec<Vec<(u16, u8)>>,
 }
@@ -43,9 +43,9 @@ impl Search {
     /// Prepares a search for secrets by name, each at least 16 bytes long.
     #[must_use]
     pub fn new(secrets: &[(&str, Vec<u8>)]) -> Self {
-        let mut search = Self { forms: Vec::new(), parts: vec![Vec::new(); 1 << 16] };
+        let mut search = Self { encodings: Vec::new(), parts: vec![Vec::new(); 1 << 16] };
         for (name, secret) in secrets {
-            for form in forms(secret) {
+            for form in encodings(secret) {
                 search.add(name, &form);
             }
         }
@@ -54,12 +54,12 @@ impl Search {
     }
 
     fn add(&mut self, name: &str, form: &[u8]) {
-        let Some(form) = form.first_chunk::<FORM_BYTES>() else { return };
-        if self.forms.iter().any(|(_, known)| known == form) {
+        let Some(form) = form.first_chunk::<ENCODING_BYTES>() else { return };
+        if self.encodings.iter().any(|(_, known)| known == form) {
             return;
         }
-        let number = u16::try_from(self.forms.len()).unwrap_or(u16::MAX);
-        self.forms.push((name.to_owned(), *form));
+        let number = u16::try_from(self.encodings.len()).unwrap_or(u16::MAX);
+        self.encodings.push((name.to_owned(), *form));
         for offset in 0..STRIDE {
             let part = hash(&form[offset..offset + PART_BYTES]);
             self.parts[part].push((number, u8::try_from(offset).unwrap_or(0)));
@@ -73,9 +73,9 @@ impl Search {
         let mut at = 0;
         while at + PART_BYTES <= bytes.len() {
             for (number, offset) in &self.parts[hash(&bytes[at..at + PART_BYTES])] {
-                let (name, form) = &self.forms[usize::from(*number)];
+                let (name, form) = &self.encodings[usize::from(*number)];
                 let begin = at.checked_sub(usize::from(*offset));
-                let there = begin.and_then(|begin| bytes.get(begin..begin + FORM_BYTES));
+                let there = begin.and_then(|begin| bytes.get(begin..begin + ENCODING_BYTES));
                 if there == Some(form.as_slice()) {
                     found.insert(name.clone());
                 }
@@ -90,9 +90,9 @@ impl Search {
         const HEADERS: usize = 66;
         let payload = frame.get(HEADERS..).unwrap_or_default();
         let mut found = self.find(frame);
-        stream.0.extend(payload.iter().take(FORM_BYTES));
+        stream.0.extend(payload.iter().take(ENCODING_BYTES));
         found.extend(self.find(&stream.0));
-        stream.0 = payload[payload.len().saturating_sub(FORM_BYTES)..].to_vec();
+        stream.0 = payload[payload.len().saturating_sub(ENCODING_BYTES)..].to_vec();
         // Between nodes, even the control string must not be sent in plaintext.
         if found.remove("") {
             found.insert("client data".to_owned());
@@ -130,15 +130,15 @@ impl Search {
             total += count as u64;
             let end = kept + count;
             found.extend(self.find(&buffer[..end]));
-            kept = end.min(FORM_BYTES + STRIDE);
+            kept = end.min(ENCODING_BYTES + STRIDE);
             buffer.copy_within(end - kept..end, 0);
         }
     }
 }
 
 /// Returns a secret raw, in hexadecimal, and in base64 at each of the three alignments.
-fn forms(secret: &[u8]) -> Vec<Vec<u8>> {
-    let mut forms = vec![
+fn encodings(secret: &[u8]) -> Vec<Vec<u8>> {
+    let mut encodings = vec![
         secret.to_vec(),
         hex::encode(secret).into_bytes(),
         hex::encode_upper(secret).into_bytes(),
@@ -147,10 +147,10 @@ fn forms(secret: &[u8]) -> Vec<Vec<u8>> {
         let shifted = [vec![0; shift], secret.to_vec()].concat();
         // The first base64 group also encodes the bytes before the secret.
         let from = 4 * usize::from(shift > 0);
-        forms.push(STANDARD_NO_PAD.encode(&shifted).into_bytes().split_off(from));
-        forms.push(URL_SAFE_NO_PAD.encode(&shifted).into_bytes().split_off(from));
+        encodings.push(STANDARD_NO_PAD.encode(&shifted).into_bytes().split_off(from));
+        encodings.push(URL_SAFE_NO_PAD.encode(&shifted).into_bytes().split_off(from));
     }
-    forms
+    encodings
 }
 
 #[cfg(test)]
@@ -165,12 +165,12 @@ mod tests {
         let within = |before: &[u8]| [before, SECRET, b"..."].concat();
         for offset in 0..20 {
             let padding = vec![b'-'; offset];
-            let whole = within(&padding);
+            let encodable = within(&padding);
             for text in [
-                whole.clone(),
+                encodable.clone(),
                 [padding.clone(), hex::encode(SECRET).into_bytes()].concat(),
-                [padding.clone(), STANDARD_NO_PAD.encode(&whole).into_bytes()].concat(),
-                [padding, URL_SAFE_NO_PAD.encode(&whole).into_bytes()].concat(),
+                [padding.clone(), STANDARD_NO_PAD.encode(&encodable).into_bytes()].concat(),
+                [padding, URL_SAFE_NO_PAD.encode(&encodable).into_bytes()].concat(),
             ] {
                 assert!(search.find(&text).contains("it"), "{}", String::from_utf8_lossy(&text));
             }

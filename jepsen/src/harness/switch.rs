@@ -19,7 +19,7 @@ use crate::random::Random;
 /// Maximum frame size: the devices' MTU plus an Ethernet header.
 const FRAME_BYTES_MAX: usize = 9_000 + 18;
 /// Maximum number of consecutive frames read from one device before the others get a turn.
-const FRAMES_IN_A_ROW: usize = 64;
+const FRAME_BATCH_MAX: usize = 64;
 /// A slow link queues frames for up to this time and drops further frames, as a router does.
 const QUEUE_MAX: Duration = Duration::from_millis(400);
 
@@ -119,9 +119,10 @@ struct Traffic {
 impl Switch {
     /// Forwards frames indefinitely.
     pub fn run(mut self) {
-        let places = self.devices.len();
-        let mut traffic: Vec<Vec<Traffic>> =
-            (0..places).map(|_| (0..places).map(|_| Traffic::default()).collect()).collect();
+        let host_count = self.devices.len();
+        let mut traffic: Vec<Vec<Traffic>> = (0..host_count)
+            .map(|_| (0..host_count).map(|_| Traffic::default()).collect())
+            .collect();
         let mut late: BinaryHeap<DelayedFrame> = BinaryHeap::new();
         let mut buffer = vec![0; FRAME_BYTES_MAX];
         let mut number = 0;
@@ -130,19 +131,22 @@ impl Switch {
             let links = self.links.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let search = self.search.lock().unwrap_or_else(PoisonError::into_inner).clone();
             for from in ready {
-                for _ in 0..FRAMES_IN_A_ROW {
+                for _ in 0..FRAME_BATCH_MAX {
                     let Ok(length) = (&self.devices[from]).read(&mut buffer) else { break };
                     let frame = &buffer[..length];
                     self.counts.frames.fetch_add(1, Ordering::Relaxed);
                     self.counts.bytes.fetch_add(length as u64, Ordering::Relaxed);
-                    for to in receivers(frame, from, places) {
-                        self.look(&search, frame, (from, to), &mut traffic[from][to].stream);
-                        let times =
-                            self.fate(&links[from][to], length, &mut traffic[from][to].free);
+                    for to in receivers(frame, from, host_count) {
+                        self.scan(&search, frame, (from, to), &mut traffic[from][to].stream);
+                        let times = self.arrival_times(
+                            &links[from][to],
+                            length,
+                            &mut traffic[from][to].free,
+                        );
                         for due in times {
                             number += 1;
                             let mut frame = frame.to_vec();
-                            self.spoil(&links[from][to], &mut frame);
+                            self.corrupt_frame(&links[from][to], &mut frame);
                             late.push(DelayedFrame { due, number, to, frame });
                         }
                     }
@@ -162,14 +166,14 @@ impl Switch {
     fn wait(&self, due: Option<Instant>) -> Vec<usize> {
         let mut polled: Vec<_> =
             self.devices.iter().map(|device| PollFd::new(device, PollFlags::IN)).collect();
-        let patience = due.map(|due| {
+        let timeout = due.map(|due| {
             let left = due.saturating_duration_since(Instant::now());
             Timespec {
                 tv_sec: i64::try_from(left.as_secs()).unwrap_or(1),
                 tv_nsec: left.subsec_nanos().into(),
             }
         });
-        if poll(&mut polled, patience.as_ref()).is_err() {
+        if poll(&mut polled, timeout.as_ref()).is_err() {
             return Vec::new();
         }
         let ready = polled.iter().enumerate().filter(|(_, fd)| !fd.revents().is_empty());
@@ -177,7 +181,12 @@ impl Switch {
     }
 
     /// Returns a frame's arrival times: none if it is dropped, two if it is duplicated.
-    fn fate(&mut self, link: &Link, length: usize, free: &mut Option<Instant>) -> Vec<Instant> {
+    fn arrival_times(
+        &mut self,
+        link: &Link,
+        length: usize,
+        free: &mut Option<Instant>,
+    ) -> Vec<Instant> {
         let now = Instant::now();
         if link.cut || (link.loss > 0 && self.random.below(1_000) < link.loss) {
             self.counts.dropped.fetch_add(1, Ordering::Relaxed);
@@ -208,7 +217,7 @@ impl Switch {
     }
 
     /// Randomly flips one bit after the Ethernet header. Checksums must detect this.
-    fn spoil(&mut self, link: &Link, frame: &mut [u8]) {
+    fn corrupt_frame(&mut self, link: &Link, frame: &mut [u8]) {
         const ADDRESSES: u64 = 14;
         if link.corrupt > 0 && self.random.below(1_000) < link.corrupt && frame.len() > 60 {
             let at = ADDRESSES + self.random.below(frame.len() as u64 - ADDRESSES);
@@ -216,7 +225,7 @@ impl Switch {
         }
     }
 
-    fn look(&self, search: &Search, frame: &[u8], (from, to): (usize, usize), stream: &mut Stream) {
+    fn scan(&self, search: &Search, frame: &[u8], (from, to): (usize, usize), stream: &mut Stream) {
         if from < self.nodes && to < self.nodes {
             self.counts.searched.fetch_add(frame.len() as u64, Ordering::Relaxed);
             let found = search.stream(stream, frame);
@@ -231,12 +240,12 @@ impl Switch {
 
 /// Returns the namespaces that receive a frame. The last byte of a unicast address is the 1-based number of
 /// the namespace; multicast goes to all.
-fn receivers(frame: &[u8], from: usize, places: usize) -> Vec<usize> {
+fn receivers(frame: &[u8], from: usize, host_count: usize) -> Vec<usize> {
     match frame {
         [0x02, _, _, _, _, number, ..] => {
-            usize::from(*number).checked_sub(1).filter(|to| *to < places).into_iter().collect()
+            usize::from(*number).checked_sub(1).filter(|to| *to < host_count).into_iter().collect()
         }
-        [first, ..] if first & 1 == 1 => (0..places).filter(|to| *to != from).collect(),
+        [first, ..] if first & 1 == 1 => (0..host_count).filter(|to| *to != from).collect(),
         _ => Vec::new(),
     }
 }

@@ -41,7 +41,7 @@ pub enum Manner {
 /// A running receiver. Cheap to clone.
 #[derive(Clone)]
 pub struct Receiver {
-    manner: Arc<Mutex<Manner>>,
+    behavior: Arc<Mutex<Manner>>,
     requests: Arc<AtomicU64>,
     /// Deliveries that were acknowledged.
     pub accepted: Arc<AtomicUsize>,
@@ -56,7 +56,7 @@ impl Receiver {
     /// The receiver's port can't be bound.
     pub fn start(network: &Network, recorder: &Recorder) -> Result<Self> {
         let receiver = Self {
-            manner: Arc::default(),
+            behavior: Arc::default(),
             requests: Arc::default(),
             accepted: Arc::default(),
             network: network.clone(),
@@ -83,8 +83,8 @@ impl Receiver {
     }
 
     /// Sets how the receiver treats requests from now on.
-    pub fn behave(&self, manner: Manner) {
-        *self.manner.lock().unwrap_or_else(PoisonError::into_inner) = manner;
+    pub fn behave(&self, behavior: Manner) {
+        *self.behavior.lock().unwrap_or_else(PoisonError::into_inner) = behavior;
     }
 
     /// Picks a random way for the receiver to misbehave.
@@ -107,9 +107,9 @@ impl Receiver {
         let mut stream = BufReader::new(stream);
         loop {
             let (headers, body) = request(&mut stream)?;
-            let manner = *self.manner.lock().unwrap_or_else(PoisonError::into_inner);
+            let behavior = *self.behavior.lock().unwrap_or_else(PoisonError::into_inner);
             let number = self.requests.fetch_add(1, Ordering::Relaxed);
-            let (stored, answered) = match manner {
+            let (stored, acknowledge) = match behavior {
                 Manner::Out => return None,
                 Manner::Refuses(status) if number.is_multiple_of(2) => {
                     let head = format!("HTTP/1.1 {status} No\r\nretry-after: 1\r\n");
@@ -126,14 +126,14 @@ impl Receiver {
                 _ => (true, true),
             };
             if stored {
-                self.store(&headers, &body, peer, answered);
+                self.store(&headers, &body, peer, acknowledge);
             }
-            if answered {
-                let twice = manner == Manner::AnswersTwice && number.is_multiple_of(3);
-                let answer = "HTTP/1.1 204 No Content\r\n\r\n";
-                write(&mut stream, &answer.repeat(1 + usize::from(twice)))?;
+            if acknowledge {
+                let twice = behavior == Manner::AnswersTwice && number.is_multiple_of(3);
+                let response = "HTTP/1.1 204 No Content\r\n\r\n";
+                write(&mut stream, &response.repeat(1 + usize::from(twice)))?;
                 self.accepted.fetch_add(1, Ordering::Relaxed);
-            } else if manner == Manner::Resets {
+            } else if behavior == Manner::Resets {
                 write(&mut stream, "HTTP/1.1 200 OK\r\ncontent-le")?;
                 return None;
             } else {
@@ -145,17 +145,17 @@ impl Receiver {
     }
 
     /// Records a delivery before it is acknowledged, because the cursor may advance immediately afterward.
-    fn store(&self, headers: &[(String, String)], body: &[u8], peer: IpAddr, answered: bool) {
+    fn store(&self, headers: &[(String, String)], body: &[u8], peer: IpAddr, acknowledge: bool) {
         let header = |name: &str| {
             headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
         };
-        let from = (0..self.network.nodes()).find(|place| network::address(*place) == peer);
+        let from = (0..self.network.nodes()).find(|host| network::address(*host) == peer);
         let seen = delivery(body).unwrap_or_default();
         let seen = Delivery {
             sink: "webhook".to_owned(),
             epoch: header("x-peat-epoch").and_then(|epoch| epoch.parse().ok()),
-            from: from.map(|place| self.network.name(place).to_owned()).unwrap_or_default(),
-            acknowledged: answered,
+            from: from.map(|host| self.network.name(host).to_owned()).unwrap_or_default(),
+            acknowledged: acknowledge,
             live: true,
             ..seen
         };

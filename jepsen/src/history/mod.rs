@@ -177,8 +177,8 @@ pub fn read(path: &Path) -> Result<Vec<Event>> {
             Ok(event) => events.push(event),
             Err(_) if lines.peek().is_none() => break,
             Err(error) => {
-                let place = format!("{}, line {}", path.display(), number + 1);
-                return Err(error).context(place);
+                let position = format!("{}, line {}", path.display(), number + 1);
+                return Err(error).context(position);
             }
         }
     }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use ed25519_dalek::{Signer, SigningKey};
 use serde_json::{Value, json};
 
-use super::{Crew, order};
+use super::{Crew, send_once};
 use crate::harness::api::{Client, Request};
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
 use crate::harness::recorder::Recorder;
@@ -18,7 +18,7 @@ use crate::run::setup::{FORMATION, ORG};
 const USES_MAX: usize = 2;
 /// How many devices try each token.
 const DEVICES: usize = 4;
-const PATIENCE: Duration = Duration::from_millis(2_500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The pause between two tokens.
 const PAUSE: Duration = Duration::from_millis(900);
 
@@ -26,23 +26,29 @@ const PAUSE: Duration = Duration::from_millis(900);
 ///
 /// # Errors
 /// A thread can't be spawned.
-pub fn add(crew: &mut Crew, places: usize, recorder: &Recorder, random: &mut Random) -> Result<()> {
+pub fn add(
+    workers: &mut Crew,
+    node_count: usize,
+    recorder: &Recorder,
+    random: &mut Random,
+) -> Result<()> {
     let mut random = Random::seeded(random.number());
     let recorder = recorder.clone();
-    let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, PATIENCE);
+    let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
     let mut round = 0;
-    crew.add("tokens", move || {
+    workers.add("tokens", move || {
         std::thread::sleep(PAUSE);
         round += 1;
-        let place = usize::try_from(random.below(places as u64)).unwrap_or(0);
-        client.turn_to(Cluster::address(place));
+        let host = usize::try_from(random.below(node_count as u64)).unwrap_or(0);
+        client.turn_to(Cluster::address(host));
         let label = format!("round {round}");
         let body = json!({ "app_id": FORMATION, "label": label, "max_uses": USES_MAX });
         let path = format!("/orgs/{ORG}/tokens");
         let request = Request { method: "POST", path: &path, headers: &[], body: Some(&body) };
-        let made = order(&mut client, &request);
-        let made = made.answer.json();
-        let (Some(id), Some(token)) = (made["token_id"].as_str(), made["token"].as_str()) else {
+        let created = send_once(&mut client, &request);
+        let created = created.response.json();
+        let (Some(id), Some(token)) = (created["token_id"].as_str(), created["token"].as_str())
+        else {
             return;
         };
         std::thread::scope(|scope| {
@@ -51,7 +57,8 @@ pub fn add(crew: &mut Crew, places: usize, recorder: &Recorder, random: &mut Ran
                 let seed = [random.number(), random.number(), random.number(), random.number()];
                 let recorder = &recorder;
                 scope.spawn(move || {
-                    let client = Client::new(Cluster::address(number % places), "", PATIENCE);
+                    let client =
+                        Client::new(Cluster::address(number % node_count), "", REQUEST_TIMEOUT);
                     enroll(client, &name, seed, (id, token), recorder);
                 });
             }
@@ -66,22 +73,22 @@ fn enroll(
     (id, token): (&str, &str),
     recorder: &Recorder,
 ) {
-    let asked = Enrollment {
+    let invocation = Enrollment {
         token: id.to_owned(),
         uses_max: USES_MAX,
         device: name.to_owned(),
         ..Enrollment::default()
     };
-    recorder.note(name, Kind::Invoke, What::Enroll(asked.clone()));
+    recorder.note(name, Kind::Invoke, What::Enroll(invocation.clone()));
     let path = format!("/orgs/{ORG}/formations/{FORMATION}/enroll");
     let body = request(name, seed, token);
-    let ordered = order(
+    let outcome = send_once(
         &mut client,
         &Request { method: "POST", path: &path, headers: &[], body: Some(&body) },
     );
     // 202 means that the device waits for an operator, which must not happen with a token.
-    let kind = if ordered.answer.status == 202 { Kind::Fail } else { ordered.kind };
-    recorder.note(name, kind, What::Enroll(Enrollment { error: ordered.error, ..asked }));
+    let kind = if outcome.response.status == 202 { Kind::Fail } else { outcome.kind };
+    recorder.note(name, kind, What::Enroll(Enrollment { error: outcome.error, ..invocation }));
 }
 
 /// Returns a device's enrollment request: its key, and its signature over the formation and the

@@ -60,24 +60,26 @@ impl Crew {
 /// The classified outcome of one request.
 pub(crate) struct RequestOutcome {
     pub(crate) kind: Kind,
-    pub(crate) answer: Answer,
+    pub(crate) response: Answer,
     pub(crate) error: Option<String>,
 }
 
 /// Sends a request once, and classifies the outcome.
-pub(crate) fn order(client: &mut Client, request: &Request<'_>) -> RequestOutcome {
+pub(crate) fn send_once(client: &mut Client, request: &Request<'_>) -> RequestOutcome {
     match client.send(request) {
-        Ok(answer) if answer.status < 300 => RequestOutcome { kind: Kind::Ok, answer, error: None },
-        Ok(answer) => {
-            let kind = if answer.is_unknown() { Kind::Info } else { Kind::Fail };
-            RequestOutcome { kind, error: Some(answer.summary()), answer }
+        Ok(response) if response.status < 300 => {
+            RequestOutcome { kind: Kind::Ok, response, error: None }
+        }
+        Ok(response) => {
+            let kind = if response.is_unknown() { Kind::Info } else { Kind::Fail };
+            RequestOutcome { kind, error: Some(response.summary()), response }
         }
         Err(silence) => {
             let kind = match silence {
                 Silence::NotSent(_) => Kind::Fail,
                 Silence::Lost(_) => Kind::Info,
             };
-            RequestOutcome { kind, answer: Answer::default(), error: Some(silence.to_string()) }
+            RequestOutcome { kind, response: Answer::default(), error: Some(silence.to_string()) }
         }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::json;
 
-use super::{Crew, order};
+use super::{Crew, send_once};
 use crate::harness::api::{Client, Request};
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
 use crate::harness::network::Place;
@@ -25,15 +25,15 @@ const OPERATIONS_MAX: u64 = 300;
 /// Maximum number of unknown outcomes on a register before it is replaced.
 const UNKNOWN_MAX: u64 = 6;
 /// The request timeout of regular clients.
-const PATIENCE: Duration = Duration::from_millis(2_500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The request timeout of short-timeout clients. They see the majority recover while other clients are
 /// still waiting for a partitioned node.
-const HURRY: Duration = Duration::from_millis(400);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(400);
 /// One in this many clients uses the short timeout. These clients have their own registers, which soon
 /// reach `UNKNOWN_MAX`.
-const HURRIED_OF: usize = 4;
+const SHORT_TIMEOUT_EVERY: usize = 4;
 /// How long a client backs off after a failure.
-const BREATH_MS: u64 = 60;
+const BACKOFF_MS: u64 = 60;
 
 /// The register that a group of clients currently shares.
 #[derive(Default)]
@@ -48,7 +48,7 @@ struct Shared {
 struct Worker {
     name: String,
     home: Place,
-    places: usize,
+    node_count: usize,
     group: usize,
     client: Client,
     random: Random,
@@ -67,7 +67,7 @@ struct Worker {
 /// # Errors
 /// A thread can't be spawned.
 pub fn add(
-    crew: &mut Crew,
+    workers: &mut Crew,
     cluster: &Cluster,
     clients: usize,
     pause_ms: u64,
@@ -78,15 +78,15 @@ pub fn add(
         (0..=clients.div_ceil(CLIENTS_PER_REGISTER)).map(|_| Arc::default()).collect();
     for number in 0..clients {
         let home = number % cluster.places();
-        let hurried = number % HURRIED_OF == HURRIED_OF - 1;
-        let group = if hurried { groups.len() - 1 } else { number % (groups.len() - 1) };
-        let patience = if hurried { HURRY } else { PATIENCE };
+        let has_short_timeout = number % SHORT_TIMEOUT_EVERY == SHORT_TIMEOUT_EVERY - 1;
+        let group = if has_short_timeout { groups.len() - 1 } else { number % (groups.len() - 1) };
+        let timeout = if has_short_timeout { SHORT_TIMEOUT } else { REQUEST_TIMEOUT };
         let mut worker = Worker {
             name: format!("client-{number}"),
             home,
-            places: cluster.places(),
+            node_count: cluster.places(),
             group,
-            client: Client::new(Cluster::address(home), ADMIN_TOKEN, patience),
+            client: Client::new(Cluster::address(home), ADMIN_TOKEN, timeout),
             random: Random::seeded(random.number()),
             recorder: recorder.clone(),
             shared: Arc::clone(&groups[group]),
@@ -96,7 +96,7 @@ pub fn add(
             sent: 0,
         };
         let name = worker.name.clone();
-        crew.add(&name, move || worker.step())?;
+        workers.add(&name, move || worker.step())?;
     }
     Ok(())
 }
@@ -105,12 +105,12 @@ impl Worker {
     fn step(&mut self) {
         // A client mostly uses its own node, so that some clients are stranded with a deposed
         // leader.
-        let place = if self.random.percent(80) {
+        let host = if self.random.percent(80) {
             self.home
         } else {
-            usize::try_from(self.random.below(self.places as u64)).unwrap_or(0)
+            usize::try_from(self.random.below(self.node_count as u64)).unwrap_or(0)
         };
-        self.client.turn_to(Cluster::address(place));
+        self.client.turn_to(Cluster::address(host));
         let key = self.register();
         let known = self.known.clone().filter(|(register, ..)| *register == key);
         let kind = match (self.random.below(100), known) {
@@ -130,7 +130,7 @@ impl Worker {
             shared.unknown += u64::from(kind == Kind::Info);
         }
         drop(shared);
-        let pause = if kind == Kind::Ok { self.pause_ms } else { self.pause_ms + BREATH_MS };
+        let pause = if kind == Kind::Ok { self.pause_ms } else { self.pause_ms + BACKOFF_MS };
         std::thread::sleep(Duration::from_millis(
             self.random.between(pause / 2, pause * 3 / 2 + 1),
         ));
@@ -150,28 +150,28 @@ impl Worker {
 
     fn read(&mut self, key: &str, stale: bool) -> Kind {
         let what = |seen| if stale { What::StaleRead(seen) } else { What::Read(seen) };
-        let asked = Seen { key: key.to_owned(), ..Seen::default() };
-        self.recorder.note(&self.name, Kind::Invoke, what(asked.clone()));
+        let invocation = Seen { key: key.to_owned(), ..Seen::default() };
+        self.recorder.note(&self.name, Kind::Invoke, what(invocation.clone()));
         let suffix = if stale { "?consistency=stale" } else { "" };
-        let answer = self.client.get(&format!("/orgs/{key}{suffix}"));
-        let (kind, seen) = match answer {
-            Ok(answer) if answer.status == 200 => {
-                let body = answer.json();
+        let response = self.client.get(&format!("/orgs/{key}{suffix}"));
+        let (kind, seen) = match response {
+            Ok(response) if response.status == 200 => {
+                let body = response.json();
                 let value = body["display_name"].as_str().map(str::to_owned);
                 let revision = body["revision"].as_u64();
                 if let (Some(value), Some(revision)) = (&value, revision) {
                     self.known = Some((key.to_owned(), value.clone(), revision));
                 }
                 self.missing = false;
-                (Kind::Ok, Seen { value, revision, log: answer.log(), ..asked })
+                (Kind::Ok, Seen { value, revision, log: response.log(), ..invocation })
             }
-            Ok(answer) if answer.status == 404 => {
+            Ok(response) if response.status == 404 => {
                 self.missing = true;
-                (Kind::Ok, Seen { log: answer.log(), ..asked })
+                (Kind::Ok, Seen { log: response.log(), ..invocation })
             }
             // A read that fails has changed nothing.
-            Ok(answer) => (Kind::Fail, Seen { error: Some(answer.summary()), ..asked }),
-            Err(silence) => (Kind::Fail, Seen { error: Some(silence.to_string()), ..asked }),
+            Ok(response) => (Kind::Fail, Seen { error: Some(response.summary()), ..invocation }),
+            Err(silence) => (Kind::Fail, Seen { error: Some(silence.to_string()), ..invocation }),
         };
         self.recorder.note(&self.name, kind, what(seen));
         kind
@@ -181,7 +181,7 @@ impl Worker {
         self.sent += 1;
         let value = format!("{}.{}", self.name.trim_start_matches("client-"), self.sent);
         let id = format!("{}-{}", self.name, self.sent);
-        let asked = Change {
+        let invocation = Change {
             key: key.to_owned(),
             value: (how != "delete").then(|| value.clone()),
             expected: expected.as_ref().map(|(value, _)| value.clone()),
@@ -203,20 +203,20 @@ impl Worker {
         };
         let mut headers = vec![("x-request-id", id)];
         headers.extend(expected.map(|(_, revision)| ("if-match", format!("\"{revision}\""))));
-        self.recorder.note(&self.name, Kind::Invoke, what(asked.clone()));
+        self.recorder.note(&self.name, Kind::Invoke, what(invocation.clone()));
         let request = Request { method, path, headers: &headers, body: body.as_ref() };
-        let ordered = order(&mut self.client, &request);
-        let log = ordered.answer.log().filter(|_| ordered.kind == Kind::Ok);
-        match ordered.answer.status {
+        let outcome = send_once(&mut self.client, &request);
+        let log = outcome.response.log().filter(|_| outcome.kind == Kind::Ok);
+        match outcome.response.status {
             204 | 404 => self.missing = true,
             200 | 201 | 409 => self.missing = false,
             _ => {}
         }
         self.recorder.note(
             &self.name,
-            ordered.kind,
-            what(Change { log, error: ordered.error, ..asked }),
+            outcome.kind,
+            what(Change { log, error: outcome.error, ..invocation }),
         );
-        ordered.kind
+        outcome.kind
     }
 }

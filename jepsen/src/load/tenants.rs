@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Crew, order};
+use super::{Crew, send_once};
 use crate::harness::api::{Client, Request};
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
 use crate::harness::recorder::Recorder;
@@ -14,57 +14,63 @@ use crate::history::{EntitySeen, Kind, What};
 use crate::random::Random;
 
 /// The request timeout.
-const PATIENCE: Duration = Duration::from_millis(2_500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The pause between two reads of a client.
 const PAUSE: Duration = Duration::from_millis(25);
 /// How long a tenant lives.
-const LIFE: Duration = Duration::from_millis(400);
+const TENANT_LIFETIME: Duration = Duration::from_millis(400);
 /// The number of clients that read the tenants' records.
-const LOOKERS: usize = 2;
+const READERS: usize = 2;
 
 /// The records that readers choose from: tenant, entity and API path.
-type Things = Arc<Mutex<Vec<(String, String, String)>>>;
+type Records = Arc<Mutex<Vec<(String, String, String)>>>;
 
 /// Adds one client that creates and deletes tenants, and several that read their records.
 ///
 /// # Errors
 /// A thread can't be spawned.
-pub fn add(crew: &mut Crew, places: usize, recorder: &Recorder, random: &mut Random) -> Result<()> {
-    let things = Things::default();
-    let mut maker = TenantWriter {
-        client: Client::new(Cluster::address(0), ADMIN_TOKEN, PATIENCE),
+pub fn add(
+    workers: &mut Crew,
+    node_count: usize,
+    recorder: &Recorder,
+    random: &mut Random,
+) -> Result<()> {
+    let records = Records::default();
+    let mut writer = TenantWriter {
+        client: Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT),
         recorder: recorder.clone(),
         random: Random::seeded(random.number()),
-        places,
-        things: Arc::clone(&things),
+        node_count,
+        records: Arc::clone(&records),
         number: 0,
         sent: 0,
     };
-    crew.add("tenants", move || maker.live())?;
-    for number in 0..LOOKERS {
+    workers.add("tenants", move || writer.run_lifecycle())?;
+    for number in 0..READERS {
         let name = format!("looker-{number}");
-        let (recorder, things) = (recorder.clone(), Arc::clone(&things));
+        let (recorder, records) = (recorder.clone(), Arc::clone(&records));
         let mut random = Random::seeded(random.number());
-        let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, PATIENCE);
-        crew.add(&name.clone(), move || {
+        let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
+        workers.add(&name.clone(), move || {
             std::thread::sleep(PAUSE);
-            let things = things.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            if things.is_empty() {
+            let records = records.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            if records.is_empty() {
                 return;
             }
-            client.turn_to(Cluster::address(any(places, &mut random)));
-            let (tenant, entity, path) = random.one(&things).clone();
-            let asked =
+            client.turn_to(Cluster::address(random_node(node_count, &mut random)));
+            let (tenant, entity, path) = random.one(&records).clone();
+            let invocation =
                 EntitySeen { tenant, entity, step: "look".to_owned(), ..EntitySeen::default() };
-            recorder.note(&name, Kind::Invoke, What::Entity(asked.clone()));
+            recorder.note(&name, Kind::Invoke, What::Entity(invocation.clone()));
             let (kind, seen) = match client.get(&path) {
-                Ok(answer) if answer.status == 200 => {
-                    (Kind::Ok, EntitySeen { present: Some(true), log: answer.log(), ..asked })
+                Ok(response) if response.status == 200 => (
+                    Kind::Ok,
+                    EntitySeen { present: Some(true), log: response.log(), ..invocation },
+                ),
+                Ok(response) if response.status == 404 => {
+                    (Kind::Ok, EntitySeen { present: Some(false), ..invocation })
                 }
-                Ok(answer) if answer.status == 404 => {
-                    (Kind::Ok, EntitySeen { present: Some(false), ..asked })
-                }
-                _ => (Kind::Fail, asked),
+                _ => (Kind::Fail, invocation),
             };
             recorder.note(&name, kind, What::Entity(seen));
         })?;
@@ -72,61 +78,61 @@ pub fn add(crew: &mut Crew, places: usize, recorder: &Recorder, random: &mut Ran
     Ok(())
 }
 
-fn any(places: usize, random: &mut Random) -> usize {
-    usize::try_from(random.below(places as u64)).unwrap_or(0)
+fn random_node(node_count: usize, random: &mut Random) -> usize {
+    usize::try_from(random.below(node_count as u64)).unwrap_or(0)
 }
 
 struct TenantWriter {
     client: Client,
     recorder: Recorder,
     random: Random,
-    places: usize,
-    things: Things,
+    node_count: usize,
+    records: Records,
     number: u64,
     sent: u64,
 }
 
 impl TenantWriter {
     /// Creates one tenant with its records, then deletes it.
-    fn live(&mut self) {
+    fn run_lifecycle(&mut self) {
         self.number += 1;
         let tenant = format!("t{}", self.number);
-        self.client.turn_to(Cluster::address(any(self.places, &mut self.random)));
+        self.client.turn_to(Cluster::address(random_node(self.node_count, &mut self.random)));
         let path = format!("/orgs/{tenant}");
         let body = json!({ "org_id": tenant, "display_name": tenant });
-        if self.order(&tenant, "", ("POST", "/orgs", Some(&body))).is_none() {
-            std::thread::sleep(LIFE);
+        if self.send_once(&tenant, "", ("POST", "/orgs", Some(&body))).is_none() {
+            std::thread::sleep(TENANT_LIFETIME);
             return;
         }
-        self.show(&tenant, "", &path);
+        self.publish(&tenant, "", &path);
         for name in ["a", "b"] {
             let body = json!({ "sink_type": { "File": { "name": format!("{tenant}-{name}") } } });
             let entity = format!("sink {name}");
             let sinks = format!("{path}/sinks");
-            if let Some(made) = self.order(&tenant, &entity, ("POST", &sinks, Some(&body))) {
-                let id = made["sink_id"].as_str().unwrap_or_default();
-                self.show(&tenant, &entity, &format!("{sinks}/{id}"));
+            if let Some(created) = self.send_once(&tenant, &entity, ("POST", &sinks, Some(&body))) {
+                let id = created["sink_id"].as_str().unwrap_or_default();
+                self.publish(&tenant, &entity, &format!("{sinks}/{id}"));
             }
         }
         let body = json!({ "app_id": "field" });
         let formations = format!("{path}/formations");
-        if self.order(&tenant, "formation", ("POST", &formations, Some(&body))).is_some() {
-            self.show(&tenant, "formation", &format!("{formations}/field"));
+        if self.send_once(&tenant, "formation", ("POST", &formations, Some(&body))).is_some() {
+            self.publish(&tenant, "formation", &format!("{formations}/field"));
         }
-        std::thread::sleep(LIFE / 2);
-        self.order(&tenant, "", ("DELETE", &path, None));
+        std::thread::sleep(TENANT_LIFETIME / 2);
+        self.send_once(&tenant, "", ("DELETE", &path, None));
         // Readers continue for a while, because a partial deletion would show now.
-        std::thread::sleep(LIFE / 2);
-        self.things.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        std::thread::sleep(TENANT_LIFETIME / 2);
+        self.records.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    fn show(&self, tenant: &str, entity: &str, path: &str) {
-        let thing = (tenant.to_owned(), entity.to_owned(), path.to_owned());
-        self.things.lock().unwrap_or_else(PoisonError::into_inner).push(thing);
+    fn publish(&self, tenant: &str, entity: &str, path: &str) {
+        let record = (tenant.to_owned(), entity.to_owned(), path.to_owned());
+        self.records.lock().unwrap_or_else(PoisonError::into_inner).push(record);
     }
 
     /// Sends a request once, and returns the response body if the request succeeded.
-    fn order(
+    fn send_once(
         &mut self,
         tenant: &str,
         entity: &str,
@@ -134,18 +140,19 @@ impl TenantWriter {
     ) -> Option<Value> {
         self.sent += 1;
         let request = format!("tenants-{}", self.sent);
-        let asked = EntitySeen {
+        let invocation = EntitySeen {
             tenant: tenant.to_owned(),
             entity: entity.to_owned(),
             step: if method == "DELETE" { "delete" } else { "make" }.to_owned(),
             request: request.clone(),
             ..EntitySeen::default()
         };
-        self.recorder.note("tenants", Kind::Invoke, What::Entity(asked.clone()));
+        self.recorder.note("tenants", Kind::Invoke, What::Entity(invocation.clone()));
         let headers = [("x-request-id", request)];
-        let ordered = order(&mut self.client, &Request { method, path, headers: &headers, body });
-        let log = ordered.answer.log().filter(|_| ordered.kind == Kind::Ok);
-        self.recorder.note("tenants", ordered.kind, What::Entity(EntitySeen { log, ..asked }));
-        (ordered.kind == Kind::Ok).then(|| ordered.answer.json())
+        let outcome =
+            send_once(&mut self.client, &Request { method, path, headers: &headers, body });
+        let log = outcome.response.log().filter(|_| outcome.kind == Kind::Ok);
+        self.recorder.note("tenants", outcome.kind, What::Entity(EntitySeen { log, ..invocation }));
+        (outcome.kind == Kind::Ok).then(|| outcome.response.json())
     }
 }

@@ -17,25 +17,25 @@ const MEMBERS_PAUSE: Duration = Duration::from_millis(200);
 /// Interval between polls of the cursors.
 const CURSORS_PAUSE: Duration = Duration::from_millis(60);
 /// The request timeout. An unresponsive node must not delay polling of the others for long.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Adds watchers for the members and for the given sinks, which are pairs of name and ID.
 ///
 /// # Errors
 /// A thread can't be spawned.
 pub fn add(
-    crew: &mut Crew,
+    workers: &mut Crew,
     cluster: &Arc<Cluster>,
     org: &str,
     sinks: &[(String, String)],
     recorder: &Recorder,
 ) -> Result<()> {
-    let places = cluster.places();
+    let node_count = cluster.places();
     let (watched, notes) = (Arc::clone(cluster), recorder.clone());
     let mut turn = 0;
-    crew.add("members", move || {
+    workers.add("members", move || {
         turn += 1;
-        if let Ok(members) = watched.members_at(turn % places) {
+        if let Ok(members) = watched.members_at(turn % node_count) {
             note(&members, &watched, &notes);
         }
         std::thread::sleep(MEMBERS_PAUSE);
@@ -45,14 +45,14 @@ pub fn add(
         .map(|(name, id)| (name.clone(), format!("/orgs/{org}/sinks/{id}/cursor")))
         .collect();
     let notes = recorder.clone();
-    let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, PATIENCE);
+    let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
     let mut turn = 0;
-    crew.add("cursors", move || {
+    workers.add("cursors", move || {
         turn += 1;
-        client.turn_to(Cluster::address(turn % places));
+        client.turn_to(Cluster::address(turn % node_count));
         for (sink, path) in &paths {
-            let Ok(answer) = client.get(path) else { continue };
-            if let Some(seen) = cursor(sink, &answer.json(), answer.log()) {
+            let Ok(response) = client.get(path) else { continue };
+            if let Some(seen) = cursor(sink, &response.json(), response.log()) {
                 notes.saw("cursors", What::Cursor(seen));
             }
         }
@@ -63,7 +63,7 @@ pub fn add(
 /// Records each member's self-reported status.
 pub fn note(members: &[Member], cluster: &Cluster, recorder: &Recorder) {
     for member in members.iter().filter(|member| member.role != "down") {
-        let name = member.place.map_or("?", |place| cluster.network.name(place));
+        let name = member.place.map_or("?", |host| cluster.network.name(host));
         let seen = MemberSeen {
             node: member.id.clone(),
             name: name.to_owned(),
@@ -77,12 +77,12 @@ pub fn note(members: &[Member], cluster: &Cluster, recorder: &Recorder) {
 }
 
 /// Parses a cursor from an API response.
-fn cursor(sink: &str, shown: &Value, log: Option<u64>) -> Option<CursorSeen> {
+fn cursor(sink: &str, body: &Value, log: Option<u64>) -> Option<CursorSeen> {
     Some(CursorSeen {
         sink: sink.to_owned(),
-        acknowledged: shown["acknowledged"].as_u64()?,
-        ahead: serde_json::from_value(shown["ahead"].clone()).ok()?,
-        epoch: shown["epoch"].as_u64()?,
+        acknowledged: body["acknowledged"].as_u64()?,
+        ahead: serde_json::from_value(body["ahead"].clone()).ok()?,
+        epoch: body["epoch"].as_u64()?,
         log: log?,
     })
 }

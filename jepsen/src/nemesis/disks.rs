@@ -14,18 +14,18 @@ use crate::harness::{cgroup, command};
 use crate::random::Random;
 
 /// Timeout for a node to rejoin as a new member.
-const REPLACE_LIMIT: Duration = Duration::from_secs(60);
+const REPLACE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for a node to detect that its disk was rolled back.
-const SEEN_LIMIT: Duration = Duration::from_secs(20);
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a fault waits for its node to sync.
-const SYNC_LIMIT: Duration = Duration::from_secs(4);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(4);
 
-pub(super) fn power_cut(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let (mut places, detail) = world.some(random)?;
-    places.sort_unstable();
-    let mut nodes: Vec<_> = places.iter().map(|place| world.cluster.node(*place)).collect();
-    for place in &places {
-        world.cluster.excuse(*place, lasts);
+pub(super) fn power_cut(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let (mut hosts, detail) = world.some(random)?;
+    hosts.sort_unstable();
+    let mut nodes: Vec<_> = hosts.iter().map(|host| world.cluster.node(*host)).collect();
+    for host in &hosts {
+        world.cluster.excuse(*host, duration);
     }
     // All nodes are frozen before any disk is cut, so that the power fails for all at once.
     nodes.iter().for_each(|node| node.signal(Signal::STOP));
@@ -36,12 +36,12 @@ pub(super) fn power_cut(world: &World, lasts: Duration, random: &mut Random) -> 
     }
     drop(nodes);
     installed(detail, move |world| {
-        for place in &places {
-            let mut node = world.cluster.node(*place);
+        for host in &hosts {
+            let mut node = world.cluster.node(*host);
             node.disk.unmount()?;
             node.disk.mount()?;
         }
-        places.iter().try_for_each(|place| world.cluster.node(*place).start())
+        hosts.iter().try_for_each(|host| world.cluster.node(*host).start())
     })
 }
 
@@ -76,17 +76,17 @@ impl Drop for Tracer {
     }
 }
 
-pub(super) fn power_cut_at_sync(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    world.cluster.excuse(place, lasts);
+pub(super) fn power_cut_at_sync(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
+    world.cluster.excuse(host, duration);
     let number = random.between(1, 60);
     let before = random.percent(50);
-    let mut node = world.cluster.node(place);
+    let mut node = world.cluster.node(host);
     let pid = node.pid().context("the node is not running")?;
     // The process is killed before it sees the result. If the call itself is skipped, nothing is synced.
     let skip = if before { "retval=0:" } else { "" };
     let tracer = Tracer::attach(pid, &format!("{skip}signal=SIGKILL:when={number}"))?;
-    let until = Instant::now() + SYNC_LIMIT;
+    let until = Instant::now() + SYNC_TIMEOUT;
     while node.ended().is_none() {
         if Instant::now() > until {
             // The node didn't reach the chosen sync in time, so the power is cut now.
@@ -101,28 +101,28 @@ pub(super) fn power_cut_at_sync(world: &World, lasts: Duration, random: &mut Ran
     let moment = if before { "before" } else { "after" };
     let detail = format!("{}, right {moment} sync {number}", node.name);
     installed(detail, move |world| {
-        let mut node = world.cluster.node(place);
+        let mut node = world.cluster.node(host);
         node.disk.unmount()?;
         node.disk.mount()?;
         node.start()
     })
 }
 
-pub(super) fn full(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let (places, detail) = world.some(random)?;
+pub(super) fn full(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let (hosts, detail) = world.some(random)?;
     let free_mib = *random.one(&[0, 0, 8, 24]);
-    for place in &places {
-        world.cluster.excuse(*place, lasts);
-        world.cluster.node(*place).disk.fill_up_to(free_mib)?;
+    for host in &hosts {
+        world.cluster.excuse(*host, duration);
+        world.cluster.node(*host).disk.fill_up_to(free_mib)?;
     }
     installed(format!("{detail}, {free_mib} MiB left"), move |world| {
-        places.iter().for_each(|place| world.cluster.node(*place).disk.free());
+        hosts.iter().for_each(|host| world.cluster.node(*host).disk.free());
         Ok(())
     })
 }
 
-pub(super) fn sync_fault(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
+pub(super) fn sync_fault(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
     let (inject, what) = match random.below(4) {
         0 => ("error=EIO:when=1".to_owned(), "one sync fails with EIO".to_owned()),
         1 => ("error=ENOSPC:when=1".to_owned(), "one sync fails with ENOSPC".to_owned()),
@@ -131,42 +131,42 @@ pub(super) fn sync_fault(world: &World, lasts: Duration, random: &mut Random) ->
             (format!("delay_enter={}", ms * 1_000), format!("every sync is delayed by {ms} ms"))
         }
     };
-    world.cluster.excuse(place, lasts);
-    let pid = world.cluster.node(place).pid().context("the node is not running")?;
+    world.cluster.excuse(host, duration);
+    let pid = world.cluster.node(host).pid().context("the node is not running")?;
     let tracer = Tracer::attach(pid, &inject)?;
-    installed(format!("{}: {what}", world.names(&[place])), move |_| {
+    installed(format!("{}: {what}", world.names(&[host])), move |_| {
         drop(tracer);
         Ok(())
     })
 }
 
-pub(super) fn slow(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
+pub(super) fn slow(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     if !cgroup::has("blkio") {
         return Err(NotInstalled::Skipped("no cgroup v1 controller for blkio".to_owned()));
     }
-    let place = world.one(random)?;
+    let host = world.one(random)?;
     let writes = random.between(20, 200);
-    let group = world.cluster.group(place);
+    let group = world.cluster.group(host);
     let (pid, device) = {
-        let node = world.cluster.node(place);
+        let node = world.cluster.node(host);
         (node.pid().context("the node is not running")?, node.disk.device_number()?)
     };
-    world.cluster.excuse(place, lasts);
+    world.cluster.excuse(host, duration);
     let file = "blkio.throttle.write_iops_device";
     group.limit(pid, "blkio", file, &format!("{device} {writes}"))?;
-    let detail = format!("{}: {writes} writes per second", world.names(&[place]));
+    let detail = format!("{}: {writes} writes per second", world.names(&[host]));
     installed(detail, move |_| group.set("blkio", file, &format!("{device} 0")))
 }
 
-pub(super) fn read_only(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    world.cluster.excuse(place, lasts);
-    let node = world.cluster.node(place);
+pub(super) fn read_only(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
+    world.cluster.excuse(host, duration);
+    let node = world.cluster.node(host);
     node.disk.fail().map_err(|error| NotInstalled::Skipped(format!("{error:#}")))?;
     let detail = node.name.clone();
     drop(node);
     installed(detail, move |world| {
-        let mut node = world.cluster.node(place);
+        let mut node = world.cluster.node(host);
         node.kill();
         node.disk.unmount()?;
         node.disk.repair()?;
@@ -175,62 +175,62 @@ pub(super) fn read_only(world: &World, lasts: Duration, random: &mut Random) -> 
     })
 }
 
-pub(super) fn bit_flip(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
+pub(super) fn bit_flip(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
     let kind = *random.one(&["sst", "segment"]);
-    world.cluster.excuse(place, lasts + REPLACE_LIMIT);
-    let mut node = world.cluster.node(place);
+    world.cluster.excuse(host, duration + REPLACE_TIMEOUT);
+    let mut node = world.cluster.node(host);
     node.kill();
     let flipped = node.disk.flip_bits(kind, random);
     node.start()?;
     let flipped = flipped.map_err(|error| NotInstalled::Skipped(format!("{error:#}")))?;
     let detail = format!("{}: {flipped}", node.name);
     drop(node);
-    installed(detail, move |world| replace(world, place))
+    installed(detail, move |world| replace(world, host))
 }
 
-pub(super) fn wipe(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    world.cluster.excuse(place, lasts + REPLACE_LIMIT);
-    let mut node = world.cluster.node(place);
+pub(super) fn wipe(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
+    world.cluster.excuse(host, duration + REPLACE_TIMEOUT);
+    let mut node = world.cluster.node(host);
     node.wanted = false;
     node.kill();
     node.disk.wipe()?;
     let detail = node.name.clone();
     drop(node);
-    installed(detail, move |world| replace(world, place))
+    installed(detail, move |world| replace(world, host))
 }
 
-pub(super) fn set_back(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    world.cluster.excuse(place, lasts + SEEN_LIMIT + REPLACE_LIMIT);
-    let mut node = world.cluster.node(place);
+pub(super) fn roll_back(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
+    world.cluster.excuse(host, duration + DETECTION_TIMEOUT + REPLACE_TIMEOUT);
+    let mut node = world.cluster.node(host);
     node.kill();
     node.disk.keep_copy()?;
     node.start()?;
     let detail = node.name.clone();
     drop(node);
-    processes::ready(world, place)?;
+    processes::ready(world, host)?;
     installed(detail, move |world| {
         {
-            let mut node = world.cluster.node(place);
+            let mut node = world.cluster.node(host);
             node.kill();
             node.disk.set_back()?;
             node.start()?;
         }
-        until(SEEN_LIMIT, Duration::from_millis(50), || {
-            match Cluster::client(place).get("/orgs") {
-                Ok(answer) if answer.summary().contains("out_of_service") => Ok(()),
-                Ok(answer) => bail!("{}", answer.summary()),
+        until(DETECTION_TIMEOUT, Duration::from_millis(50), || {
+            match Cluster::client(host).get("/orgs") {
+                Ok(response) if response.summary().contains("out_of_service") => Ok(()),
+                Ok(response) => bail!("{}", response.summary()),
                 Err(silence) => bail!("{silence}"),
             }
         })
         .context("wait for the node to detect that its disk was rolled back")?;
-        replace(world, place)
+        replace(world, host)
     })
 }
 
-fn replace(world: &World, place: Place) -> Result<()> {
-    world.cluster.excuse(place, REPLACE_LIMIT);
-    world.cluster.replace(place, REPLACE_LIMIT)
+fn replace(world: &World, host: Place) -> Result<()> {
+    world.cluster.excuse(host, REPLACE_TIMEOUT);
+    world.cluster.replace(host, REPLACE_TIMEOUT)
 }

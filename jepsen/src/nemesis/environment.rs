@@ -7,11 +7,11 @@ use crate::harness::webhook::{Manner, Receiver};
 use crate::random::Random;
 
 /// Interval between jumps of a strobing clock.
-const FLICKER: Duration = Duration::from_millis(50);
+const STROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    let name = world.names(&[place]);
+    let host = world.one(random)?;
+    let name = world.names(&[host]);
     let text = match random.below(5) {
         0 => "+3600".to_owned(),
         1 => "-3600".to_owned(),
@@ -20,10 +20,10 @@ pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
         _ => "flickers".to_owned(),
     };
     let set = |text: &str| {
-        let set = world.cluster.node(place).set_clock(text);
+        let set = world.cluster.node(host).set_clock(text);
         set.map_err(|error| NotInstalled::Skipped(format!("{error:#}")))
     };
-    let back = move |world: &World| world.cluster.node(place).set_clock("+0");
+    let back = move |world: &World| world.cluster.node(host).set_clock("+0");
     if text != "flickers" {
         set(&text)?;
         return installed(format!("{name}: {text}"), back);
@@ -32,14 +32,14 @@ pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
     let mut ahead = true;
     let detail = format!(
         "{name}: alternates between +2 s and the correct time every {} ms",
-        FLICKER.as_millis()
+        STROBE_INTERVAL.as_millis()
     );
     repeated(
         detail,
-        FLICKER,
+        STROBE_INTERVAL,
         move |world| {
             ahead = !ahead;
-            world.cluster.node(place).set_clock(if ahead { "+2" } else { "+0" })
+            world.cluster.node(host).set_clock(if ahead { "+2" } else { "+0" })
         },
         back,
     )

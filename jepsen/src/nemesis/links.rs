@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use super::{Attempt, NotInstalled, TARGET_LIMIT, World, installed, repeated};
+use super::{Attempt, NotInstalled, TARGET_TIMEOUT, World, installed, repeated};
 use crate::harness::cluster::Member;
 use crate::harness::network::{Place, between};
 use crate::harness::patience::until;
@@ -23,8 +23,8 @@ fn cut(world: &World, detail: String, pairs: Vec<(Place, Place)>) -> Attempt {
 }
 
 /// Returns all nodes except the given one.
-fn others(world: &World, place: Place) -> Vec<Place> {
-    (0..world.cluster.places()).filter(|other| *other != place).collect()
+fn others(world: &World, host: Place) -> Vec<Place> {
+    (0..world.cluster.places()).filter(|other| *other != host).collect()
 }
 
 pub(super) fn partition(world: &World, random: &mut Random) -> Attempt {
@@ -78,12 +78,12 @@ pub(super) fn one_way(world: &World, random: &mut Random) -> Attempt {
 }
 
 pub(super) fn flapping(world: &World, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    let pairs = between(&[place], &others(world, place));
+    let host = world.one(random)?;
+    let pairs = between(&[host], &others(world, host));
     let ended = pairs.clone();
     let mut down = false;
     repeated(
-        format!("{} every {} ms", world.names(&[place]), FLAP.as_millis()),
+        format!("{} every {} ms", world.names(&[host]), FLAP.as_millis()),
         FLAP,
         move |world| {
             down = !down;
@@ -98,11 +98,11 @@ pub(super) fn flapping(world: &World, random: &mut Random) -> Attempt {
 }
 
 /// Number of entries that the next leader applies before it is isolated, so that there are commits to lose.
-const AT_STAKE: u64 = 20;
+const DIVERGENT_ENTRIES: u64 = 20;
 
 /// Isolates the leader, then its successor, and restarts the voters. Only their persisted votes keep them
 /// from following the deposed leader again.
-pub(super) fn majority_shift(world: &World, lasts: Duration) -> Attempt {
+pub(super) fn majority_shift(world: &World, duration: Duration) -> Attempt {
     let network = &world.cluster.network;
     let deposed = world.leader()?;
     let first = between(&[deposed], &others(world, deposed));
@@ -116,12 +116,12 @@ pub(super) fn majority_shift(world: &World, lasts: Duration) -> Attempt {
     };
     let voters: Vec<_> = others(world, deposed)
         .into_iter()
-        .filter(|place| *place != successor && world.cluster.node(*place).wanted)
+        .filter(|host| *host != successor && world.cluster.node(*host).wanted)
         .collect();
-    for place in &voters {
+    for host in &voters {
         // The supervisor restarts the killed node.
-        world.cluster.excuse(*place, lasts);
-        world.cluster.node(*place).kill();
+        world.cluster.excuse(*host, duration);
+        world.cluster.node(*host).kill();
     }
     let then = between(&[successor], &others(world, successor));
     network.change(&then, |link| link.cut = true);
@@ -142,15 +142,15 @@ pub(super) fn majority_shift(world: &World, lasts: Duration) -> Attempt {
 /// Waits until the other nodes see a new leader that has committed entries.
 fn successor(world: &World, deposed: Place) -> Result<Place> {
     let mut first = None;
-    until(TARGET_LIMIT, Duration::from_millis(20), || {
-        for place in others(world, deposed) {
+    until(TARGET_TIMEOUT, Duration::from_millis(20), || {
+        for host in others(world, deposed) {
             // An unresponsive node is queried again on the next attempt.
-            let members = world.cluster.members_at(place).unwrap_or_default();
+            let members = world.cluster.members_at(host).unwrap_or_default();
             let is_next = |member: &&Member| {
-                member.role == "leader" && member.place.is_some_and(|place| place != deposed)
+                member.role == "leader" && member.place.is_some_and(|host| host != deposed)
             };
             let Some(next) = members.iter().find(is_next) else { continue };
-            if next.applied >= *first.get_or_insert(next.applied) + AT_STAKE {
+            if next.applied >= *first.get_or_insert(next.applied) + DIVERGENT_ENTRIES {
                 return next.place.context("the new leader has no network namespace");
             }
         }
@@ -184,9 +184,9 @@ fn some_links(world: &World, random: &mut Random) -> Result<(Vec<(Place, Place)>
         pairs.dedup();
         return Ok((pairs, "all links between nodes".to_owned()));
     }
-    let place = world.one(random)?;
+    let host = world.one(random)?;
     let everybody: Vec<_> = (0..=world.cluster.network.sinks()).collect();
-    Ok((between(&[place], &everybody), format!("all links of {}", world.names(&[place]))))
+    Ok((between(&[host], &everybody), format!("all links of {}", world.names(&[host]))))
 }
 
 pub(super) fn slow(world: &World, random: &mut Random) -> Attempt {

@@ -11,42 +11,42 @@ use crate::harness::network::Place;
 use crate::random::Random;
 
 /// Timeout for a request, including retries.
-const ORDER_LIMIT: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for a node to become a voter again.
-const REJOIN_LIMIT: Duration = Duration::from_secs(60);
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two transfers.
 const TRANSFER_PAUSE: Duration = Duration::from_millis(150);
 
 /// Permanently removes a member, whose machine then rejoins as a new member. In clusters of more than three
 /// members, the leader is killed during the change half of the time.
-pub(super) fn membership(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    let members = world.cluster.members(ORDER_LIMIT)?;
-    let member = members.iter().find(|member| member.place == Some(place));
+pub(super) fn membership(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
+    let members = world.cluster.members(REQUEST_TIMEOUT)?;
+    let member = members.iter().find(|member| member.place == Some(host));
     let id = member.context("the node is not a member")?.id.clone();
     let interrupted = members.len() > 3 && random.percent(50);
-    world.cluster.excuse(place, lasts + REJOIN_LIMIT);
+    world.cluster.excuse(host, duration + REJOIN_TIMEOUT);
     let leader = world.leader()?;
     let path = format!("/cluster/members/{id}");
-    let order = {
+    let pending = {
         let world = world.clone();
-        std::thread::spawn(move || world.cluster.request("DELETE", &path, None, ORDER_LIMIT))
+        std::thread::spawn(move || world.cluster.request("DELETE", &path, None, REQUEST_TIMEOUT))
     };
-    if interrupted && leader != place {
+    if interrupted && leader != host {
         std::thread::sleep(Duration::from_millis(random.between(1, 40)));
-        world.cluster.excuse(leader, lasts);
+        world.cluster.excuse(leader, duration);
         world.cluster.node(leader).kill();
     }
     // After a lost response, the retry reports that the member is already gone. Either result is fine.
-    let answer = order.join().map_err(|_| anyhow::anyhow!("the request thread panicked"))?;
-    let how = if answer.is_ok() { "removed" } else { "removed without confirmation" };
+    let response = pending.join().map_err(|_| anyhow::anyhow!("the request thread panicked"))?;
+    let how = if response.is_ok() { "removed" } else { "removed without confirmation" };
     let also = if interrupted { ", leader killed during the change" } else { "" };
-    installed(format!("{} {how}{also}", world.names(&[place])), move |world| rejoin(world, place))
+    installed(format!("{} {how}{also}", world.names(&[host])), move |world| rejoin(world, host))
 }
 
-fn rejoin(world: &World, place: Place) -> Result<()> {
-    world.cluster.excuse(place, REJOIN_LIMIT);
-    world.cluster.replace(place, REJOIN_LIMIT)
+fn rejoin(world: &World, host: Place) -> Result<()> {
+    world.cluster.excuse(host, REJOIN_TIMEOUT);
+    world.cluster.replace(host, REJOIN_TIMEOUT)
 }
 
 /// Transfers leadership repeatedly, either to the most up-to-date voter or to a named one.
@@ -57,7 +57,7 @@ pub(super) fn transfer_storm() -> Attempt {
         TRANSFER_PAUSE,
         move |world| {
             turn += 1;
-            let members = world.cluster.members(ORDER_LIMIT)?;
+            let members = world.cluster.members(REQUEST_TIMEOUT)?;
             let voters: Vec<_> = members.iter().filter(|member| member.voter).collect();
             let to = voters.get(turn % voters.len().max(1)).filter(|_| turn % 2 == 0);
             let body = to.map_or_else(|| json!({}), |member| json!({ "to": member.id }));

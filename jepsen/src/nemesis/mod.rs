@@ -165,7 +165,7 @@ fn repeated(
 }
 
 /// How long a fault waits for a leader to target.
-const TARGET_LIMIT: Duration = Duration::from_secs(8);
+const TARGET_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Runs one lane of a schedule. Each fault begins when due, or when the previous fault is over.
 /// Faults that would begin after the end are skipped.
@@ -192,17 +192,18 @@ fn one(world: &World, planned: &Planned) {
     let note = |kind, step: &str, detail| note(world, planned, kind, step, detail);
     note(Kind::Invoke, "begin", planned.describe());
     let mut random = Random::seeded(planned.seed);
-    let lasts = Duration::from_millis(planned.lasts_ms);
+    let duration = Duration::from_millis(planned.lasts_ms);
     let world = &World { variant: planned.variant.clone(), ..world.clone() };
-    let Installed { detail, mut during, undo } = match install(world, planned, lasts, &mut random) {
-        Ok(installed) => installed,
-        Err(NotInstalled::Skipped(reason)) => return note(Kind::Fail, "begin", reason),
-        Err(NotInstalled::Indeterminate(error)) => {
-            return note(Kind::Info, "begin", format!("{error:#}"));
-        }
-    };
+    let Installed { detail, mut during, undo } =
+        match install(world, planned, duration, &mut random) {
+            Ok(installed) => installed,
+            Err(NotInstalled::Skipped(reason)) => return note(Kind::Fail, "begin", reason),
+            Err(NotInstalled::Indeterminate(error)) => {
+                return note(Kind::Info, "begin", format!("{error:#}"));
+            }
+        };
     note(Kind::Ok, "begin", detail.clone());
-    let until = Instant::now() + lasts;
+    let until = Instant::now() + duration;
     while let Some((every, work)) = during.as_mut().filter(|_| Instant::now() < until) {
         // One failed iteration doesn't end the fault.
         work(world).ok();
@@ -215,30 +216,30 @@ fn one(world: &World, planned: &Planned) {
     }
 }
 
-fn install(world: &World, planned: &Planned, lasts: Duration, random: &mut Random) -> Attempt {
+fn install(world: &World, planned: &Planned, duration: Duration, random: &mut Random) -> Attempt {
     match planned.class {
-        Class::Kill => processes::kill(world, lasts, random),
-        Class::Pause => processes::pause(world, lasts, random),
-        Class::RollingRestart => processes::rolling_restart(world, lasts),
-        Class::Starve => processes::starve(world, lasts, random),
-        Class::PowerCut => disks::power_cut(world, lasts, random),
-        Class::PowerCutAtSync => disks::power_cut_at_sync(world, lasts, random),
-        Class::DiskFull => disks::full(world, lasts, random),
-        Class::SyncFault => disks::sync_fault(world, lasts, random),
-        Class::SlowDisk => disks::slow(world, lasts, random),
-        Class::ReadOnly => disks::read_only(world, lasts, random),
-        Class::BitFlip => disks::bit_flip(world, lasts, random),
-        Class::Wipe => disks::wipe(world, lasts, random),
-        Class::SetBack => disks::set_back(world, lasts, random),
+        Class::Kill => processes::kill(world, duration, random),
+        Class::Pause => processes::pause(world, duration, random),
+        Class::RollingRestart => processes::rolling_restart(world, duration),
+        Class::Starve => processes::starve(world, duration, random),
+        Class::PowerCut => disks::power_cut(world, duration, random),
+        Class::PowerCutAtSync => disks::power_cut_at_sync(world, duration, random),
+        Class::DiskFull => disks::full(world, duration, random),
+        Class::SyncFault => disks::sync_fault(world, duration, random),
+        Class::SlowDisk => disks::slow(world, duration, random),
+        Class::ReadOnly => disks::read_only(world, duration, random),
+        Class::BitFlip => disks::bit_flip(world, duration, random),
+        Class::Wipe => disks::wipe(world, duration, random),
+        Class::SetBack => disks::roll_back(world, duration, random),
         Class::Partition => links::partition(world, random),
         Class::OneWay => links::one_way(world, random),
         Class::Flapping => links::flapping(world, random),
-        Class::MajorityShift => links::majority_shift(world, lasts),
+        Class::MajorityShift => links::majority_shift(world, duration),
         Class::SnapshotInstall => links::snapshot_install(world, random),
         Class::SinkFromFollower => links::sink_from_follower(world),
         Class::SlowLink => links::slow(world, random),
         Class::BadLink => links::bad(world, random),
-        Class::Membership => members::membership(world, lasts, random),
+        Class::Membership => members::membership(world, duration, random),
         Class::TransferStorm => members::transfer_storm(),
         Class::Clock => environment::clock(world, random),
         Class::Sink => environment::sink(world, random),
@@ -247,22 +248,22 @@ fn install(world: &World, planned: &Planned, lasts: Duration, random: &mut Rando
 
 impl World {
     fn leader(&self) -> Result<Place> {
-        self.cluster.leader(TARGET_LIMIT)
+        self.cluster.leader(TARGET_TIMEOUT)
     }
 
     /// Returns the nodes that should be running, in random order.
     fn nodes(&self, random: &mut Random) -> Vec<Place> {
-        let mut places: Vec<_> =
-            (0..self.cluster.places()).filter(|place| self.cluster.node(*place).wanted).collect();
-        random.shuffle(&mut places);
-        places
+        let mut hosts: Vec<_> =
+            (0..self.cluster.places()).filter(|host| self.cluster.node(*host).wanted).collect();
+        random.shuffle(&mut hosts);
+        hosts
     }
 
     /// Picks the leader or, half of the time, another node.
     fn one(&self, random: &mut Random) -> Result<Place> {
         let leader = self.leader()?;
         let others: Vec<_> =
-            self.nodes(random).into_iter().filter(|place| *place != leader).collect();
+            self.nodes(random).into_iter().filter(|host| *host != leader).collect();
         let leads = match self.variant.as_deref() {
             Some(variant) => variant == "leader",
             None => random.percent(50),
@@ -279,7 +280,7 @@ impl World {
         match what {
             "leader" => nodes = vec![leader],
             "follower" => {
-                nodes.retain(|place| *place != leader);
+                nodes.retain(|host| *host != leader);
                 nodes.truncate(1);
             }
             "minority" => nodes.truncate(nodes.len().saturating_sub(1) / 2),
@@ -289,9 +290,8 @@ impl World {
         Ok((nodes, format!("{what}: {names}")))
     }
 
-    fn names(&self, places: &[Place]) -> String {
-        let mut names: Vec<_> =
-            places.iter().map(|place| self.cluster.network.name(*place)).collect();
+    fn names(&self, hosts: &[Place]) -> String {
+        let mut names: Vec<_> = hosts.iter().map(|host| self.cluster.network.name(*host)).collect();
         names.sort_unstable();
         names.join(" ")
     }
@@ -300,10 +300,10 @@ impl World {
     pub fn heal(&self) {
         self.cluster.network.heal();
         self.receiver.behave(crate::harness::webhook::Manner::Well);
-        for place in 0..self.cluster.places() {
+        for host in 0..self.cluster.places() {
             // Thawing fails for a node that was never frozen, which is harmless.
-            self.cluster.group(place).thaw().ok();
-            let mut node = self.cluster.node(place);
+            self.cluster.group(host).thaw().ok();
+            let mut node = self.cluster.node(host);
             node.signal(rustix::process::Signal::CONT);
             node.disk.free();
             node.set_clock("+0").ok();

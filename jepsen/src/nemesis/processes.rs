@@ -14,52 +14,52 @@ use crate::harness::patience::until;
 use crate::random::Random;
 
 /// Timeout for a restarted node to become ready.
-const READY_LIMIT: Duration = Duration::from_secs(20);
+const READY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for a node to drain.
-const STOP_LIMIT: Duration = Duration::from_secs(15);
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(super) fn kill(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let (places, detail) = world.some(random)?;
-    for place in &places {
-        world.cluster.excuse(*place, lasts);
-        let mut node = world.cluster.node(*place);
+pub(super) fn kill(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let (hosts, detail) = world.some(random)?;
+    for host in &hosts {
+        world.cluster.excuse(*host, duration);
+        let mut node = world.cluster.node(*host);
         node.wanted = false;
         node.kill();
     }
     installed(detail, move |world| {
-        places.iter().try_for_each(|place| world.cluster.node(*place).start())
+        hosts.iter().try_for_each(|host| world.cluster.node(*host).start())
     })
 }
 
-pub(super) fn pause(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    world.cluster.excuse(place, lasts);
-    let name = world.names(&[place]);
+pub(super) fn pause(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
+    world.cluster.excuse(host, duration);
+    let name = world.names(&[host]);
     if !cgroup::has("freezer") {
-        world.cluster.node(place).signal(Signal::STOP);
+        world.cluster.node(host).signal(Signal::STOP);
         return installed(name, move |world| {
-            world.cluster.node(place).signal(Signal::CONT);
+            world.cluster.node(host).signal(Signal::CONT);
             Ok(())
         });
     }
-    let group = world.cluster.group(place);
-    let pid = world.cluster.node(place).pid().context("the node is not running")?;
+    let group = world.cluster.group(host);
+    let pid = world.cluster.node(host).pid().context("the node is not running")?;
     group.freeze(pid)?;
     installed(name, move |_| group.thaw())
 }
 
-pub(super) fn rolling_restart(world: &World, lasts: Duration) -> Attempt {
-    let places: Vec<_> =
-        (0..world.cluster.places()).filter(|place| world.cluster.node(*place).wanted).collect();
+pub(super) fn rolling_restart(world: &World, duration: Duration) -> Attempt {
+    let hosts: Vec<_> =
+        (0..world.cluster.places()).filter(|host| world.cluster.node(*host).wanted).collect();
     let through = world.previous.as_ref().map_or("", |_| ", each by way of the previous build");
-    let detail = format!("{}{through}", world.names(&places));
+    let detail = format!("{}{through}", world.names(&hosts));
     installed(detail, move |world| {
-        for place in places {
-            world.cluster.excuse(place, lasts + STOP_LIMIT);
-            let own = world.cluster.node(place).binary.clone();
+        for host in hosts {
+            world.cluster.excuse(host, duration + STOP_TIMEOUT);
+            let own = world.cluster.node(host).binary.clone();
             let builds = world.previous.iter().chain([&own]);
             for build in builds {
-                restart(world, place, build)?;
+                restart(world, host, build)?;
             }
         }
         Ok(())
@@ -67,54 +67,54 @@ pub(super) fn rolling_restart(world: &World, lasts: Duration) -> Attempt {
 }
 
 /// Restarts a node gracefully, as an operator would, and waits until it is ready again.
-fn restart(world: &World, place: Place, build: &Path) -> anyhow::Result<()> {
-    let until = Instant::now() + STOP_LIMIT;
+fn restart(world: &World, host: Place, build: &Path) -> anyhow::Result<()> {
+    let until = Instant::now() + STOP_TIMEOUT;
     {
-        let mut node = world.cluster.node(place);
+        let mut node = world.cluster.node(host);
         node.signal(Signal::TERM);
         while node.pid().is_some() && node.ended().is_none() {
             if Instant::now() > until {
-                bail!("{} didn't drain in {STOP_LIMIT:?}", node.name);
+                bail!("{} didn't drain in {STOP_TIMEOUT:?}", node.name);
             }
             std::thread::sleep(Duration::from_millis(10));
         }
         node.binary = build.to_path_buf();
         node.start()?;
     }
-    ready(world, place)
+    ready(world, host)
 }
 
 /// Waits until a node reports that it is ready.
-pub(super) fn ready(world: &World, place: Place) -> anyhow::Result<()> {
-    let ready = until(READY_LIMIT, Duration::from_millis(50), || {
-        match Cluster::client(place).get("/readyz") {
-            Ok(answer) if answer.status == 200 => Ok(()),
-            Ok(answer) => bail!("{}", answer.summary()),
+pub(super) fn ready(world: &World, host: Place) -> anyhow::Result<()> {
+    let ready = until(READY_TIMEOUT, Duration::from_millis(50), || {
+        match Cluster::client(host).get("/readyz") {
+            Ok(response) if response.status == 200 => Ok(()),
+            Ok(response) => bail!("{}", response.summary()),
             Err(silence) => bail!("{silence}"),
         }
     });
-    ready.with_context(|| format!("wait until {} is ready", world.names(&[place])))
+    ready.with_context(|| format!("wait until {} is ready", world.names(&[host])))
 }
 
-pub(super) fn starve(world: &World, lasts: Duration, random: &mut Random) -> Attempt {
-    let place = world.one(random)?;
-    let name = world.names(&[place]);
+pub(super) fn starve(world: &World, duration: Duration, random: &mut Random) -> Attempt {
+    let host = world.one(random)?;
+    let name = world.names(&[host]);
     let what = *random.one(&["cpu", "memory", "files"]);
     if what != "files" && !cgroup::has(what) {
         return Err(NotInstalled::Skipped(format!("no cgroup v1 controller for {what}")));
     }
-    world.cluster.excuse(place, lasts);
+    world.cluster.excuse(host, duration);
     if what == "files" {
         // Too few file descriptors to open the database. The node must log the error and exit, and must
         // start once the limit is lifted.
         let files = random.between(16, 80);
-        restart_with_files(world, place, Some(files))?;
+        restart_with_files(world, host, Some(files))?;
         return installed(format!("{name}: {files} files"), move |world| {
-            restart_with_files(world, place, None)
+            restart_with_files(world, host, None)
         });
     }
-    let group = world.cluster.group(place);
-    let pid = world.cluster.node(place).pid().context("the node is not running")?;
+    let group = world.cluster.group(host);
+    let pid = world.cluster.node(host).pid().context("the node is not running")?;
     if what == "cpu" {
         let percent = random.between(5, 20);
         let quota = (percent * 1_000).to_string();
@@ -131,8 +131,8 @@ pub(super) fn starve(world: &World, lasts: Duration, random: &mut Random) -> Att
     })
 }
 
-fn restart_with_files(world: &World, place: Place, files: Option<u64>) -> anyhow::Result<()> {
-    let mut node = world.cluster.node(place);
+fn restart_with_files(world: &World, host: Place, files: Option<u64>) -> anyhow::Result<()> {
+    let mut node = world.cluster.node(host);
     node.kill();
     node.files_max = files;
     node.start()

@@ -64,7 +64,7 @@ impl Schedule {
 /// would add up to a majority.
 const RECOVERY_MS: u64 = 2_500;
 /// A snapshot is needed only after the log has been purged.
-const AWAY_MS: u64 = 9_000;
+const ISOLATION_MS: u64 = 9_000;
 
 /// Generates a schedule of these classes that fills `length_ms`. Each class occurs once before any repeats.
 #[must_use]
@@ -84,7 +84,7 @@ pub fn schedule(classes: &[Class], length_ms: u64, random: &mut Random) -> Sched
             }
             let Some(class) = waiting.pop() else { break };
             let lasts_ms = match class {
-                Class::SnapshotInstall => AWAY_MS,
+                Class::SnapshotInstall => ISOLATION_MS,
                 Class::RollingRestart | Class::Membership => random.between(3_000, 6_000),
                 _ => random.between(800, 5_000),
             };

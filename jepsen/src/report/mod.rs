@@ -64,7 +64,7 @@ fn head(body: &mut String, results: &Results) {
     let names = |findings: Vec<&Finding>| {
         findings.iter().map(|finding| finding.checker.as_str()).collect::<Vec<_>>().join(", ")
     };
-    let says = match results.verdict {
+    let message = match results.verdict {
         Verdict::True => "All guarantees held.".to_owned(),
         Verdict::False => format!("A guarantee was violated: {}.", names(against.collect())),
         Verdict::Unknown => {
@@ -77,7 +77,7 @@ fn head(body: &mut String, results: &Results) {
         "<header class=\"{0}\"><h1>{0}</h1><p>{1}</p></header>\n<p class=\"facts\">{2} · seed <b>{3}</b> · \
          {4} nodes · {5:.0} s · {6}{7}</p>\n",
         word(results.verdict),
-        escape(&says),
+        escape(&message),
         settings.mode,
         settings.seed,
         settings.nodes,
@@ -111,13 +111,18 @@ fn problems(body: &mut String, events: &[Event], results: &Results) {
         return;
     }
     let mut content = String::new();
-    for (place, finding) in wrong.into_iter().enumerate() {
+    for (position, finding) in wrong.into_iter().enumerate() {
         let rest = finding.problems_total - finding.problems.len();
         let count = finding.problems_total;
         content.push_str(&format!("<h3>{} <small>{count} found</small></h3>", finding.checker));
         let (first, others) = finding.problems.split_at(finding.problems.len().min(PROBLEMS_OPEN));
         for (number, problem) in first.iter().enumerate() {
-            content.push_str(&one_problem(events, problem, place + number == 0, &results.figures));
+            content.push_str(&one_problem(
+                events,
+                problem,
+                position + number == 0,
+                &results.figures,
+            ));
         }
         if !others.is_empty() {
             let beyond = match rest {

@@ -14,7 +14,7 @@ const LEFT: f64 = 80.0;
 /// Space for the label of the operation that started last.
 const RIGHT: f64 = 90.0;
 /// Approximate width of a character in a label.
-const LETTER: f64 = 6.2;
+const CHARACTER_WIDTH: f64 = 6.2;
 /// Minimum width of a bar.
 const BAR_MIN: f64 = 7.0;
 
@@ -39,12 +39,12 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
     let mut rows: BTreeMap<&str, usize> = BTreeMap::new();
     // The spans that labels occupy in each row. The violating operation's label is placed first.
     let mut taken: BTreeMap<&str, Vec<(f64, f64)>> = BTreeMap::new();
-    let place = |operation: &Operation<'_>| {
+    let extent = |operation: &Operation<'_>| {
         let x = x_of(operation);
-        (x, x + label(operation).chars().count() as f64 * LETTER)
+        (x, x + label(operation).chars().count() as f64 * CHARACTER_WIDTH)
     };
     for operation in some.iter().filter(|operation| is_wrong(operation)) {
-        taken.insert(&operation.asked.process, vec![place(operation)]);
+        taken.insert(&operation.asked.process, vec![extent(operation)]);
     }
     let mut drawn = String::new();
     for operation in some {
@@ -60,7 +60,7 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
             Outcome::Refused => "refused",
             Outcome::Unknown => "unsure",
         };
-        let (from, to) = place(operation);
+        let (from, to) = extent(operation);
         let taken = taken.entry(&operation.asked.process).or_default();
         let fits = taken.iter().all(|(begin, end)| to < *begin || *end < from);
         if fits {

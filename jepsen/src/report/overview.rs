@@ -74,7 +74,7 @@ pub fn page(mode: &str, seed: u64, runs: &[(String, Results)]) -> String {
     for (name, results) in sorted {
         let wrong = results.findings.iter().flat_map(|finding| &finding.problems).next();
         let unsure = results.findings.iter().find(|finding| finding.verdict == Verdict::Unknown);
-        let says = wrong
+        let message = wrong
             .map(|problem| problem.says.as_str())
             .or_else(|| unsure.and_then(|finding| finding.notes.first()).map(String::as_str));
         rows.push_str(&format!("<tr><td class=\"{0}\">{0}</td><th><a href=\"{name}/index.html\">{name}</a></th>\
@@ -82,7 +82,7 @@ pub fn page(mode: &str, seed: u64, runs: &[(String, Results)]) -> String {
             word(results.verdict),
             results.settings.nodes,
             results.figures.faults.len(),
-            escape(says.unwrap_or_default())));
+            escape(message.unwrap_or_default())));
     }
     let mut faults = String::from(
         "<tr><th>fault</th><th>installed</th><th>longest write outage: median</th><th>worst</th></tr>",

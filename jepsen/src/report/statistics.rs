@@ -9,7 +9,7 @@ use crate::history::{Event, Kind, Operation, Outcome, What, operations, phase};
 const SECOND: u64 = 1_000_000_000;
 const MILLISECOND: u64 = 1_000_000;
 /// How long a fault may continue to affect writes after it is removed.
-const AFTERMATH: u64 = 2 * SECOND;
+const FAULT_TAIL: u64 = 2 * SECOND;
 
 /// Statistics of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -117,7 +117,7 @@ impl Figures {
             let at = usize::try_from(operation.began() / SECOND).unwrap_or(0);
             let Some(second) = self.seconds.get_mut(at) else { continue };
             match operation.outcome() {
-                Outcome::Refused if is_answer(&operation) => {
+                Outcome::Refused if is_expected_rejection(&operation) => {
                     second.done += 1;
                     self.done += 1;
                 }
@@ -211,7 +211,7 @@ impl Figures {
                     silence_ms: 0.0,
                 });
             } else if let Some((at, began)) = open.remove(&seen.number) {
-                let silence = silence(&changes, began, event.time + AFTERMATH);
+                let silence = silence(&changes, began, event.time + FAULT_TAIL);
                 let fault = &mut self.faults[at];
                 fault.ended_s = seconds(event.time);
                 fault.silence_ms = (silence / 1_000) as f64 / 1_000.0;
@@ -233,7 +233,7 @@ impl Figures {
 }
 
 /// Whether a rejection is the correct response: another client won a race, or the record doesn't exist.
-fn is_answer(operation: &Operation<'_>) -> bool {
+fn is_expected_rejection(operation: &Operation<'_>) -> bool {
     let error = match &operation.last().what {
         What::Create(change) | What::Write(change) | What::Cas(change) | What::Delete(change) => {
             change.error.as_deref()

@@ -75,15 +75,15 @@ impl Picture<'_> {
     fn bar(&mut self, class: &str, (from, to): (f64, f64), label: &str, more: &str) {
         let (x, y) = (self.x(from), self.y);
         let width = (self.x(to) - x).max(2.0);
-        let room = width > label.len() as f64 * LABEL;
+        let fits = width > label.len() as f64 * LABEL;
         let beside = x + width + 4.0;
         // A label that doesn't fit in its bar is placed after it, or before it at the right edge.
         let (at, anchor) = match beside + label.len() as f64 * LABEL > WIDTH {
-            _ if room => (x + 4.0, "start"),
+            _ if fits => (x + 4.0, "start"),
             true => (x - 4.0, "end"),
             false => (beside, "start"),
         };
-        let inside = if room { "in" } else { "out" };
+        let inside = if fits { "in" } else { "out" };
         self.out.push_str(&format!("<g class=\"bar {class}\"><rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"14\" rx=\"2\">\
              <title>{}</title></rect><text class=\"{inside}\" text-anchor=\"{anchor}\" x=\"{at:.1}\" \
              y=\"{:.1}\">{label}</text></g>",
@@ -172,10 +172,10 @@ impl Picture<'_> {
             let second = &figures.seconds[at];
             second.done + second.refused + second.unknown
         };
-        let most = (0..figures.seconds.len()).map(all).max().unwrap_or(0).max(1);
-        self.plot("clients", "operations/s", &most.to_string());
+        let max = (0..figures.seconds.len()).map(all).max().unwrap_or(0).max(1);
+        self.plot("clients", "operations/s", &max.to_string());
         for (at, second) in figures.seconds.iter().enumerate() {
-            let part = |count: u64| count as f64 / most as f64;
+            let part = |count: u64| count as f64 / max as f64;
             let done = part(second.done);
             let refused = done + part(second.refused);
             self.column("done", at, 0.0, done);
@@ -220,10 +220,10 @@ impl Picture<'_> {
 
     fn delivered(&mut self) {
         let figures = self.figures;
-        let most = figures.seconds.iter().map(|second| second.delivered).max().unwrap_or(0).max(1);
-        self.plot("webhook", "deliveries/s", &most.to_string());
+        let max = figures.seconds.iter().map(|second| second.delivered).max().unwrap_or(0).max(1);
+        self.plot("webhook", "deliveries/s", &max.to_string());
         for (at, second) in figures.seconds.iter().enumerate() {
-            self.column("arrived", at, 0.0, second.delivered as f64 / most as f64);
+            self.column("arrived", at, 0.0, second.delivered as f64 / max as f64);
         }
         self.y += PLOT;
     }

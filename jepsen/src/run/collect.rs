@@ -15,7 +15,7 @@ use crate::random::Random;
 /// Maximum number of organization audit chains that are read from one node each.
 const CHAINS_MAX: usize = 60;
 
-pub(super) fn everything(parts: &Testbed, random: &mut Random) -> Result<()> {
+pub(super) fn all(parts: &Testbed, random: &mut Random) -> Result<()> {
     let recorder = &parts.recorder;
     for written in parts.field.truth().context("read what mesh nodes have written")? {
         recorder.saw("mesh", What::Written(written));
@@ -35,12 +35,12 @@ pub(super) fn everything(parts: &Testbed, random: &mut Random) -> Result<()> {
 /// Reads the cluster's and the observed organization's audit chains from every node, and other
 /// chains from one node each.
 fn chains(parts: &Testbed, random: &mut Random) {
-    let mut places: Vec<_> = (0..parts.cluster.places()).collect();
+    let mut hosts: Vec<_> = (0..parts.cluster.places()).collect();
     // A node that returned neither of the first two chains is down, which other checkers report.
     // Querying it again would cost a timeout for each organization.
-    places.retain(|place| {
-        let first = note_chain(parts, *place, "");
-        note_chain(parts, *place, ORG) || first
+    hosts.retain(|host| {
+        let first = record_chain(parts, *host, "");
+        record_chain(parts, *host, ORG) || first
     });
     let mut names: Vec<String> = parts.recorder.look(|events| {
         let name = |event: &Event| match &event.what {
@@ -53,14 +53,14 @@ fn chains(parts: &Testbed, random: &mut Random) {
         events.iter().filter_map(name).collect::<BTreeSet<_>>().into_iter().collect()
     });
     random.shuffle(&mut names);
-    for (place, name) in places.into_iter().cycle().zip(names.iter().take(CHAINS_MAX)) {
-        note_chain(parts, place, name);
+    for (host, name) in hosts.into_iter().cycle().zip(names.iter().take(CHAINS_MAX)) {
+        record_chain(parts, host, name);
     }
 }
 
 /// Records a node's copy of an audit chain, and returns whether the node responded.
-fn note_chain(parts: &Testbed, place: Place, name: &str) -> bool {
-    match audit::chain(&parts.cluster, place, name) {
+fn record_chain(parts: &Testbed, host: Place, name: &str) -> bool {
+    match audit::chain(&parts.cluster, host, name) {
         Ok(page) => {
             parts.recorder.saw("audit", What::Audit(page));
             true
@@ -77,8 +77,8 @@ fn secrets(parts: &Testbed) -> Result<()> {
     let found =
         |found: BTreeSet<String>| found.into_iter().filter(|name| !name.is_empty()).collect();
     let mut scans = Vec::new();
-    for place in 0..parts.cluster.places() {
-        let node = parts.cluster.node(place);
+    for host in 0..parts.cluster.places() {
+        let node = parts.cluster.node(host);
         node.disk.unmount()?;
         let (names, bytes) = parts.search.file(&node.disk.image)?;
         let control = names.contains("");
@@ -103,8 +103,8 @@ fn secrets(parts: &Testbed) -> Result<()> {
 }
 
 fn logs(parts: &Testbed) -> Result<()> {
-    for place in 0..parts.cluster.places() {
-        let node = parts.cluster.node(place);
+    for host in 0..parts.cluster.places() {
+        let node = parts.cluster.node(host);
         let bytes =
             std::fs::read(&node.log).with_context(|| format!("read {}", node.log.display()))?;
         let text = String::from_utf8_lossy(&bytes);

@@ -8,7 +8,7 @@ use super::setup::{FORMATION, ORG, Testbed};
 use crate::harness::webhook::content_hash;
 use crate::history::ContentSeen;
 
-const REQUEST_LIMIT: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads each latest-only document from its device and from the API.
 ///
@@ -18,7 +18,7 @@ pub(super) fn read(parts: &Testbed) -> Result<Vec<ContentSeen>> {
     let mut seen = Vec::new();
     for (document, held) in parts.field.latest()? {
         let path = format!("/orgs/{ORG}/formations/{FORMATION}/documents/{document}");
-        let response = parts.cluster.request("GET", &path, None, REQUEST_LIMIT)?.json();
+        let response = parts.cluster.request("GET", &path, None, REQUEST_TIMEOUT)?.json();
         seen.push(ContentSeen {
             document,
             held,

@@ -43,8 +43,8 @@ pub fn run(settings: &Settings, directory: &Path) -> Result<Results> {
     let recorder = Recorder::begin(&directory.join("history.jsonl"))?;
     if let Err(error) = observe(settings, directory, &recorder) {
         // The partial history is still checked, because it may explain the failure.
-        let why = format!("{}: {error:#}", phase::BROKEN_OFF);
-        recorder.saw("harness", What::Phase(why));
+        let reason = format!("{}: {error:#}", phase::BROKEN_OFF);
+        recorder.saw("harness", What::Phase(reason));
     }
     let events = recorder.finish()?;
     let results = judge(&events, settings)?;
@@ -93,7 +93,7 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
         Err(error) => enter(&format!("{}: {error:#}", phase::STUCK)),
     }
     watchers.stop()?;
-    collect::everything(&parts, &mut random)
+    collect::all(&parts, &mut random)
 }
 
 fn chaos(world: &World, settings: &Settings) {

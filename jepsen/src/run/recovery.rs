@@ -13,11 +13,11 @@ use crate::load::{Crew, watch};
 use crate::nemesis::World;
 
 /// Timeout for all nodes to recover.
-const WELL_LIMIT: Duration = Duration::from_secs(45);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(45);
 /// Timeout for writers to finish and for sinks to catch up.
-const DRAIN_LIMIT: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long clients keep running after healing.
-const AFTERWARDS: Duration = Duration::from_secs(3);
+const LOAD_AFTER_HEALING: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) fn wait(
@@ -26,11 +26,11 @@ pub(super) fn wait(
     world: &World,
     settings: &Settings,
 ) -> Result<()> {
-    let whole = until(WELL_LIMIT, PAUSE, || whole(parts, settings));
-    std::thread::sleep(AFTERWARDS);
+    let all_voters = until(RECOVERY_TIMEOUT, PAUSE, || all_voters(parts, settings));
+    std::thread::sleep(LOAD_AFTER_HEALING);
     let last_changes = parts.recorder.look(changes_since_healing);
     clients.stop()?;
-    whole.context("members")?;
+    all_voters.context("members")?;
     if last_changes == 0 {
         bail!("no change was acknowledged after the faults were healed");
     }
@@ -38,7 +38,7 @@ pub(super) fn wait(
     let expected = u64::from(settings.mesh_rate)
         * (settings.warm_up_s + settings.chaos_s)
         * settings.mesh_nodes as u64;
-    until(DRAIN_LIMIT, PAUSE, || {
+    until(DRAIN_TIMEOUT, PAUSE, || {
         let written = parts.field.written();
         if written < expected {
             bail!("mesh nodes have written {written} of {expected} changes");
@@ -47,14 +47,14 @@ pub(super) fn wait(
     })?;
     // The mesh nodes' last changes are saved a moment later.
     std::thread::sleep(Duration::from_millis(600));
-    let converged = until(DRAIN_LIMIT, PAUSE, || converged(parts));
+    let converged = until(DRAIN_TIMEOUT, PAUSE, || converged(parts));
     for seen in content::read(parts)? {
         parts.recorder.saw("mesh", What::Content(seen));
     }
     converged?;
-    until(DRAIN_LIMIT, PAUSE, || delivered(parts))?;
+    until(DRAIN_TIMEOUT, PAUSE, || delivered(parts))?;
     // All writes have stopped, so all nodes must converge on the same state.
-    until(WELL_LIMIT, PAUSE, || equal(parts, world))
+    until(RECOVERY_TIMEOUT, PAUSE, || equal(parts, world))
 }
 
 fn changes_since_healing(events: &[Event]) -> usize {
@@ -67,20 +67,20 @@ fn changes_since_healing(events: &[Event]) -> usize {
 }
 
 /// Checks that every node is a responsive voter, and that one of them is the leader.
-fn whole(parts: &Testbed, settings: &Settings) -> Result<()> {
+fn all_voters(parts: &Testbed, settings: &Settings) -> Result<()> {
     let members = parts.cluster.members(PAUSE)?;
-    let mut places: Vec<_> = members
+    let mut hosts: Vec<_> = members
         .iter()
         .filter(|member| member.voter && member.role != "down")
         .filter_map(|member| member.place)
         .collect();
-    places.sort_unstable();
-    places.dedup();
-    if places.len() != settings.nodes || members.len() != settings.nodes {
+    hosts.sort_unstable();
+    hosts.dedup();
+    if hosts.len() != settings.nodes || members.len() != settings.nodes {
         let seen: Vec<_> = members
             .iter()
             .map(|member| {
-                let name = member.place.map_or("?", |place| parts.cluster.network.name(place));
+                let name = member.place.map_or("?", |host| parts.cluster.network.name(host));
                 format!(
                     "{name} {} {}",
                     member.role,

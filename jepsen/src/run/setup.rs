@@ -26,7 +26,7 @@ pub(crate) const ORG: &str = "acme";
 /// The formation whose mesh the run observes.
 pub(crate) const FORMATION: &str = "field";
 /// Timeout for the cluster to form.
-const FORM_LIMIT: Duration = Duration::from_secs(40);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(40);
 /// The webhook signing key.
 const SIGNING_KEY: &[u8; 32] = b"canary-webhook-secret-0123456789";
 /// Password of the NATS sink; the server doesn't require one.
@@ -84,12 +84,14 @@ impl Testbed {
             }
         };
         cluster.start()?;
-        cluster.leader(FORM_LIMIT).context("form a cluster")?;
+        cluster.leader(BOOTSTRAP_TIMEOUT).context("form a cluster")?;
 
-        let order = |path: &str, body: &serde_json::Value| {
-            Ok::<_, anyhow::Error>(cluster.request("POST", path, Some(body), FORM_LIMIT)?.json())
+        let post = |path: &str, body: &serde_json::Value| {
+            Ok::<_, anyhow::Error>(
+                cluster.request("POST", path, Some(body), BOOTSTRAP_TIMEOUT)?.json(),
+            )
         };
-        order("/orgs", &json!({ "org_id": ORG, "display_name": CONTROL }))?;
+        post("/orgs", &json!({ "org_id": ORG, "display_name": CONTROL }))?;
         let peers = mesh::peers(&network, settings.mesh_nodes);
         // Mesh nodes without certificates keep working alongside enrolled devices.
         let formation = json!({
@@ -97,7 +99,7 @@ impl Testbed {
             "static_peers": peers,
             "enrollment": { "mesh_access": "secret" },
         });
-        order(&format!("/orgs/{ORG}/formations"), &formation)?;
+        post(&format!("/orgs/{ORG}/formations"), &formation)?;
         let mut kinds = vec![
             ("file", json!({ "sink_type": { "File": { "name": "events" } } })),
             (
@@ -117,17 +119,17 @@ impl Testbed {
         }));
         let mut sinks = Vec::new();
         for (name, body) in kinds {
-            let made = order(&format!("/orgs/{ORG}/sinks"), &body)?;
-            let id = made["sink_id"].as_str().context("the created sink has no ID")?;
+            let created = post(&format!("/orgs/{ORG}/sinks"), &body)?;
+            let id = created["sink_id"].as_str().context("the created sink has no ID")?;
             sinks.push((name.to_owned(), id.to_owned()));
         }
 
         let path = format!("/orgs/{ORG}/formations/{FORMATION}/credentials");
-        let answer = cluster.request("GET", &path, None, FORM_LIMIT)?.json();
-        let credentials = answer["credentials"].as_str().context("credentials")?.to_owned();
+        let response = cluster.request("GET", &path, None, BOOTSTRAP_TIMEOUT)?.json();
+        let credentials = response["credentials"].as_str().context("credentials")?.to_owned();
         secrets.push(("the formation's secret", formation_secret(&credentials)?));
         let token = json!({ "app_id": FORMATION, "label": "never used" });
-        let token = order(&format!("/orgs/{ORG}/tokens"), &token)?;
+        let token = post(&format!("/orgs/{ORG}/tokens"), &token)?;
         let token = token["token"].as_str().context("the response has no token")?.as_bytes();
         // Only the end of the token is scanned for, because its beginning may be the public ID.
         secrets.push(("an enrollment token", token[token.len().saturating_sub(20)..].to_vec()));
