@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use fastrand::Rng;
 use serde_json::json;
 
 use crate::support::api::{Api, WriteOutcome};
 use crate::support::cluster::Cluster;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::trace::{self, Trace, marker};
 use crate::support::{self, wait_for};
 
@@ -23,20 +24,20 @@ const LIE: [&str; 2] = ["-e", "inject=fdatasync:retval=0"];
 
 #[test]
 fn no_write_is_acknowledged_before_a_quorum_has_synced_it() {
-    let mut random = Random::announced("acknowledgements");
-    let slow = random.between(0, 3) as usize;
+    let mut rng = seeded_rng("acknowledgements");
+    let slow = rng.usize(0..3);
     let more = |node| if node == slow { &SLOW[..] } else { &[] };
     let Some(mut traced) = Traced::prepare(more) else { return };
     let _alone = support::alone();
     support::runtime().block_on(async {
         traced.start().await;
-        let written = traced.write(0, &mut random).await;
+        let written = traced.write(0, &mut rng).await;
         // With two of three nodes running, the quorum must include the slow one.
         let leader = traced.cluster.leader().await;
         let dies = (0..3).find(|node| *node != slow && *node != leader).expect("one of three");
         println!("node {slow} is slow, node {leader} is the leader, killing node {dies}");
         traced.cluster.nodes[dies].kill();
-        let written = written + traced.write(WRITES, &mut random).await;
+        let written = written + traced.write(WRITES, &mut rng).await;
         let checked = traced.check().expect("no acknowledgment before a quorum's fdatasync");
         assert_eq!(checked, written, "an acknowledgment is missing from the traces");
         println!("{checked} acknowledgments, each after fdatasync on two of three nodes");
@@ -45,12 +46,12 @@ fn no_write_is_acknowledged_before_a_quorum_has_synced_it() {
 
 #[test]
 fn trace_check_detects_a_node_whose_syncs_do_nothing() {
-    let mut random = Random::announced("syncs that do nothing");
+    let mut rng = seeded_rng("syncs that do nothing");
     let Some(mut traced) = Traced::prepare(|_| &LIE[..]) else { return };
     let _alone = support::alone();
     support::runtime().block_on(async {
         traced.start().await;
-        traced.write(0, &mut random).await;
+        traced.write(0, &mut rng).await;
         let early = traced.check().expect_err("writes were acknowledged without a sync");
         assert!(early.len() >= WRITES / 2, "only {}: {:?}", early.len(), early.first());
     });
@@ -100,16 +101,16 @@ impl Traced {
 
     /// Writes values with markers starting at `first`, through all running nodes. Returns the number of
     /// acknowledged writes.
-    async fn write(&self, first: usize, random: &mut Random) -> usize {
+    async fn write(&self, first: usize, rng: &mut Rng) -> usize {
         let running = self.cluster.nodes.iter().filter(|node| node.runs());
         let apis: Vec<_> = running.map(|node| Api::new(vec![node.url()])).collect();
         let writers = (0..CLIENTS).map(|client| {
-            let mut random = Random::seeded(random.next());
+            let mut rng = rng.fork();
             let apis = apis.clone();
             tokio::spawn(async move {
                 let mut acknowledged = 0;
                 for number in (first..first + WRITES).filter(|number| number % CLIENTS == client) {
-                    let api = &apis[random.between(0, apis.len() as u64) as usize];
+                    let api = &apis[rng.usize(0..apis.len())];
                     // The marker appears twice because the trace parser needs at least one copy that isn't
                     // split.
                     let text = format!("{0} and again {0}", marker(number));

@@ -14,7 +14,7 @@ use crate::support::cli::{self, run, text};
 use crate::support::cluster::{Cluster, command};
 use crate::support::device_fleet::{DeviceFleet, FORMATION};
 use crate::support::load::Load;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::webhook::Receiver;
 use crate::support::{self, wait_for};
 
@@ -407,7 +407,7 @@ fn two_of_three_disks_are_lost_and_the_third_is_recovered_as_a_new_cluster() {
 fn a_killed_restore_leaves_no_partial_cluster_and_can_be_rerun() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut random = Random::announced("killed restores");
+        let mut rng = seeded_rng("killed restores");
         let folder = tempfile::tempdir().expect("a folder");
         let mut cluster = Cluster::start(1).await;
         let any = cluster.any();
@@ -431,7 +431,7 @@ fn a_killed_restore_leaves_no_partial_cluster_and_can_be_rerun() {
             while !data.join("UNFINISHED").exists() && matches!(child.try_wait(), Ok(None)) {
                 std::thread::yield_now();
             }
-            std::thread::sleep(Duration::from_micros(round * random.between(0, 10_000)));
+            std::thread::sleep(Duration::from_micros(round * rng.u64(0..10_000)));
             child.kill().expect("it can be killed");
             let ended = child.wait().expect("the restore exits");
             assert!(matches!(ended.code(), None | Some(0)), "round {round}: {ended}");

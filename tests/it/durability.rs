@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use fastrand::Rng;
 use serde_json::json;
 
 use crate::support::cluster::Cluster;
 use crate::support::disks::{self, Disk, FileSystem};
 use crate::support::load::Load;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::{self, wait_for};
 
 /// Number of power cuts per run on each file system. `PEAT_TEST_POWER_CUTS` overrides it.
@@ -21,11 +22,11 @@ const WRITERS: usize = 8;
 fn acknowledged_writes_survive_kill_9_of_all_nodes_at_once() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut random = Random::announced("kill 9 of all nodes");
+        let mut rng = seeded_rng("kill 9 of all nodes");
         let mut cluster = Cluster::start(3).await;
         let load = Load::start(&cluster.any(), WRITERS).await;
         for _ in 0..KILLS {
-            some_progress(&load, &mut random).await;
+            some_progress(&load, &mut rng).await;
             cluster.nodes.iter_mut().for_each(support::cluster::NodeProcess::kill);
             cluster.start_all();
             cluster.wait_ready().await;
@@ -54,7 +55,7 @@ fn power_cuts(kind: FileSystem) {
     }
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut random = Random::announced(&format!("power cuts on {kind:?}"));
+        let mut rng = seeded_rng(&format!("power cuts on {kind:?}"));
         let cuts = std::env::var("PEAT_TEST_POWER_CUTS")
             .ok()
             .and_then(|text| text.parse().ok())
@@ -73,7 +74,7 @@ fn power_cuts(kind: FileSystem) {
         cluster.wait_ready().await;
         let load = Load::start(&cluster.any(), WRITERS).await;
         for cut in 1..=cuts {
-            some_progress(&load, &mut random).await;
+            some_progress(&load, &mut rng).await;
             cluster.nodes.iter().for_each(support::cluster::NodeProcess::freeze);
             for disk in &disks {
                 disk.cut().expect("the file system can be shut down");
@@ -161,8 +162,8 @@ fn a_write_with_an_idempotency_key_is_applied_once_even_if_its_leader_freezes() 
 }
 
 /// Waits until a random number of additional writes have been acknowledged.
-async fn some_progress(load: &Load, random: &mut Random) {
-    let goal = load.acknowledged() + random.between(50, 400);
+async fn some_progress(load: &Load, rng: &mut Rng) {
+    let goal = load.acknowledged() + rng.u64(50..400);
     wait_for("acknowledged writes", Duration::from_secs(60), || async {
         match load.acknowledged() {
             now if now >= goal => Ok(()),

@@ -11,7 +11,7 @@ use crate::membership::run_page_in;
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
 use crate::support::device::Device;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::{self, cli, wait_for};
 
 /// Number of devices that try each token concurrently.
@@ -51,7 +51,7 @@ async fn ask(urls: Vec<String>, number: u8, device: Device, token: String) -> En
 fn a_single_use_token_enrolls_one_of_forty_devices_while_the_leader_is_killed() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut random = Random::announced("one of forty");
+        let mut rng = seeded_rng("one of forty");
         let mut cluster = Cluster::start(3).await;
         let api = cluster.any();
         api.create("/orgs", &json!({"org_id": "acme", "display_name": "Acme"})).await;
@@ -68,7 +68,7 @@ fn a_single_use_token_enrolls_one_of_forty_devices_while_the_leader_is_killed() 
                 })
                 .collect();
             let leader = cluster.leader().await;
-            tokio::time::sleep(Duration::from_millis(random.between(0, 60))).await;
+            tokio::time::sleep(Duration::from_millis(rng.u64(0..60))).await;
             cluster.nodes[leader].kill();
             cluster.leader().await;
             cluster.start_all();

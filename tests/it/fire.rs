@@ -13,7 +13,7 @@ use crate::support::deliveries::{
     CursorWatch, check_journal, check_sink, create_file_and_webhook, file_lines, text,
 };
 use crate::support::device_fleet::DeviceFleet;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::response_dropper::ResponseDropper;
 use crate::support::sink_servers::{Kind, Server};
 use crate::support::webhook::Receiver;
@@ -34,7 +34,7 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(300);
 fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut random = Random::announced("under fire");
+        let mut rng = seeded_rng("under fire");
         let mut servers = start_servers().await;
         let receiver = Receiver::start().await;
         let mut cluster = Cluster::prepare(3);
@@ -61,7 +61,7 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             {
                 server.restart().await;
             }
-            let goal = journalled(&any).await + random.between(1_000, 6_000);
+            let goal = journalled(&any).await + rng.u64(1_000..6_000);
             wait_for("journaled changes", DRAIN_LIMIT, || async {
                 match journalled(&any).await {
                     now if now >= goal.min(CHANGES as u64 - 1) => Ok(()),
@@ -69,11 +69,11 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
                 }
             })
             .await;
-            tokio::time::sleep(Duration::from_millis(random.between(0, 300))).await;
+            tokio::time::sleep(Duration::from_millis(rng.u64(0..300))).await;
             let leader = cluster.leader().await;
             cluster.nodes[leader].kill();
             println!("kill {kill}: node {} at about {goal} changes", leader + 1);
-            tokio::time::sleep(Duration::from_millis(random.between(0, 1_500))).await;
+            tokio::time::sleep(Duration::from_millis(rng.u64(0..1_500))).await;
             cluster.nodes[leader].start();
             cluster.leader().await;
         }
@@ -138,14 +138,14 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
 fn no_acknowledged_change_is_lost_when_a_device_dies_right_after_the_ack() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut random = Random::announced("last words");
+        let mut rng = seeded_rng("last words");
         let mut cluster = Cluster::start(3).await;
         let any = cluster.any();
         for round in 1..=5 {
             let mut field =
                 DeviceFleet::start_named(&any, &format!("fleet-{round}"), 1, 200, 20).await;
             field.begin_writing();
-            let wanted = random.between(20, 150) as usize;
+            let wanted = rng.usize(20..150);
             let answered = wait_for("acks", Duration::from_secs(90), || async {
                 let answered = field.acknowledged();
                 let count: usize = answered.values().map(BTreeSet::len).sum();

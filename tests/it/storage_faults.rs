@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use fastrand::Rng;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::support::cluster::{self, ADMIN_TOKEN, Cluster};
 use crate::support::disks::{self, Disk, FileSystem};
 use crate::support::load::Load;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::{self, not_run, wait_for};
 
 /// Number of concurrent writers while the disks fail.
@@ -295,17 +296,17 @@ fn writes_are_rejected_while_the_disks_are_nearly_full_and_accepted_again_afterw
 fn node_whose_sst_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let mut random = Random::announced("flipped bits");
+        let mut rng = seeded_rng("flipped bits");
         let mut cluster = Cluster::prepare(3);
         cluster.set("PEAT_SCRUB_INTERVAL_S", "1");
         cluster.start_all();
         cluster.wait_ready().await;
         let load = Load::start(&cluster.any(), WRITERS).await;
         progress(&load, "writes").await;
-        let damaged = random.between(0, 3) as usize;
+        let damaged = rng.usize(0..3);
         // A graceful shutdown flushes the memtables to SST files.
         cluster.nodes[damaged].stop();
-        let flipped = flip_tables(&cluster.nodes[damaged].data.join("db"), &mut random);
+        let flipped = flip_tables(&cluster.nodes[damaged].data.join("db"), &mut rng);
         println!("{flipped} bits flipped in the SST files of node {}", damaged + 1);
         cluster.nodes[damaged].start();
         // The node detects the corruption either at startup or on a later read.
@@ -344,7 +345,7 @@ fn said(cluster: &Cluster, node: usize) -> String {
 }
 
 /// Flips one bit in every 4 KiB of every SST file, so that whichever block is read first is corrupt.
-fn flip_tables(database: &Path, random: &mut Random) -> u64 {
+fn flip_tables(database: &Path, rng: &mut Rng) -> u64 {
     let mut flipped = 0;
     let tables: Vec<PathBuf> = std::fs::read_dir(database)
         .expect("the database is there")
@@ -355,8 +356,8 @@ fn flip_tables(database: &Path, random: &mut Random) -> u64 {
     for table in tables {
         let mut bytes = std::fs::read(&table).expect("readable");
         for block in bytes.chunks_mut(4096) {
-            let at = random.between(0, block.len() as u64) as usize;
-            block[at] ^= 1 << random.between(0, 8);
+            let at = rng.usize(0..block.len());
+            block[at] ^= 1 << rng.u64(0..8);
             flipped += 1;
         }
         std::fs::write(&table, bytes).expect("writable");

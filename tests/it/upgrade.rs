@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use fastrand::Rng;
 use peat_gateway_state::VERSION;
 use peat_gateway_state::command::FIRST_VERSION;
 use reqwest::Method;
@@ -12,7 +13,7 @@ use crate::membership::run_page_in;
 use crate::support::cli;
 use crate::support::cluster::{BINARY, Cluster};
 use crate::support::load::Load;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::{self, previous, wait_for};
 
 /// The cluster version of the previous build.
@@ -28,7 +29,7 @@ const TURNS_MAX: usize = 40;
 struct Rolling {
     cluster: Cluster,
     load: Load,
-    random: Random,
+    rng: Rng,
     old: PathBuf,
     /// Number of formations created. Each has a slot, regardless of which build applied the entry.
     formations: u64,
@@ -45,13 +46,13 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
     };
     let _alone = support::alone();
     support::runtime().block_on(async {
-        let random = Random::announced("two builds");
+        let rng = seeded_rng("two builds");
         let mut cluster = Cluster::prepare(3);
         cluster.nodes.iter_mut().for_each(|node| node.binary = old.clone());
         cluster.start_all();
         cluster.wait_ready().await;
         let load = Load::start(&cluster.any(), WRITERS).await;
-        let mut rolling = Rolling { cluster, load, random, old: old.clone(), formations: 0 };
+        let mut rolling = Rolling { cluster, load, rng, old: old.clone(), formations: 0 };
         let new = json!({ "org_id": "field", "display_name": "Field" });
         rolling.cluster.any().create("/orgs", &new).await;
         rolling.create_formation().await;
@@ -83,7 +84,7 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
         rolling.exchange(1, Path::new(BINARY)).await;
 
         rolling.finish().await;
-        let node = rolling.random.between(0, 3) as usize;
+        let node = rolling.rng.usize(0..3);
         rolling.previous_build_is_kept_out(node).await;
         rolling.each_leads("the upgrade is finished").await;
         rolling.create_formation().await;
@@ -148,7 +149,7 @@ impl Rolling {
                 return;
             }
             // A stopping leader chooses its successor. After a kill, the successor is random.
-            if self.random.between(0, 2) == 0 {
+            if self.rng.u64(0..2) == 0 {
                 self.cluster.nodes[leader].stop();
             } else {
                 self.cluster.nodes[leader].kill();
@@ -220,7 +221,7 @@ impl Rolling {
 
     /// Finishes the upgrade through a random node, and waits until every node has the new version.
     async fn finish(&mut self) {
-        let node = self.random.between(0, 3) as usize;
+        let node = self.rng.usize(0..3);
         let raised = wait_for("the upgrade to be finished", STEP_LIMIT, || async {
             let answer =
                 self.cluster.api(node).send(Method::POST, "/cluster/upgrade", None, &[]).await?;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::tenant::{self, Ids};
 use super::{ask, send, text, token};
 use crate::support::api::ApiResponse;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::{self, root};
 
 /// Number of requests in one random sequence.
@@ -206,8 +206,8 @@ fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_anot
         }
         let mut routes = routes();
         routes.retain(|route| route.request != "DELETE /orgs/{org_id}");
-        let mut random = Random::announced("requests across organizations");
-        let mut pick = |count: usize| random.next() as usize % count;
+        let mut rng = seeded_rng("requests across organizations");
+        let mut pick = |count: usize| rng.usize(..count);
         let mut own_was_shown = false;
         for _ in 0..STEPS {
             let (route, token) = (&routes[pick(routes.len())], &tokens[pick(4) / 3]);

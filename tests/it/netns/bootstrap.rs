@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use fastrand::Rng;
 use reqwest::Method;
 use serde_json::json;
 
 use super::{LIMIT, finish, hold, own, scenario, start};
 use crate::support::cluster::Cluster;
 use crate::support::net::Network;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::registers::Registers;
 use crate::support::wait_for;
 
@@ -28,7 +29,7 @@ async fn clusters(cluster: &Cluster) -> BTreeSet<String> {
 }
 
 /// Starts nodes on a partitioned network. No partition may form a cluster, and all nodes form one after healing.
-async fn one_cluster_after_healing(network: &Network, mut cluster: Cluster, random: &mut Random) {
+async fn one_cluster_after_healing(network: &Network, mut cluster: Cluster, rng: &mut Rng) {
     cluster.start_all();
     hold(|| async {
         assert_eq!(clusters(&cluster).await, BTreeSet::new(), "a partition formed a cluster");
@@ -37,7 +38,7 @@ async fn one_cluster_after_healing(network: &Network, mut cluster: Cluster, rand
     network.heal();
     cluster.wait_ready().await;
     assert_eq!(clusters(&cluster).await.len(), 1);
-    let registers = Registers::start(&cluster, random).await;
+    let registers = Registers::start(&cluster, rng).await;
     finish(&cluster, registers).await;
 }
 
@@ -45,10 +46,10 @@ async fn one_cluster_after_healing(network: &Network, mut cluster: Cluster, rand
 fn halves_that_do_not_see_each_other_at_first_start_make_one_cluster_later() {
     let test = "halves_that_do_not_see_each_other_at_first_start_make_one_cluster_later";
     scenario(&format!("{}::{test}", module_path!()), 4, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let cluster = Cluster::prepare_in(&network);
         network.part(&[1, 2], &[3, 4]);
-        one_cluster_after_healing(&network, cluster, &mut random).await;
+        one_cluster_after_healing(&network, cluster, &mut rng).await;
     });
 }
 
@@ -90,14 +91,14 @@ fn expect(cluster: &mut Cluster, count: usize) {
 fn nodes_that_expect_more_than_answer_make_no_cluster_until_all_do() {
     let test = "nodes_that_expect_more_than_answer_make_no_cluster_until_all_do";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let mut cluster = Cluster::prepare_in(&network);
         expect(&mut cluster, 3);
         // One node is connected in only one direction, which counts as unreachable.
-        let deaf = random.between(1, 4) as usize;
+        let deaf = rng.usize(1..4);
         let others = (1..=3).filter(|node| *node != deaf);
         network.cut(&others.map(|node| (node, deaf)).collect::<Vec<_>>());
-        one_cluster_after_healing(&network, cluster, &mut random).await;
+        one_cluster_after_healing(&network, cluster, &mut rng).await;
     });
 }
 
@@ -131,12 +132,12 @@ fn more_new_nodes_than_expected_make_no_cluster() {
 fn a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost() {
     let test = "a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let mut cluster = start(&network, |_| {}).await;
-        let registers = Registers::start(&cluster, &mut random).await;
+        let registers = Registers::start(&cluster, &mut rng).await;
         registers.progress(100, LIMIT).await;
         // This may be the bootstrap node, the first in the list, which must not form a second cluster.
-        let wiped = random.between(1, 4) as usize;
+        let wiped = rng.usize(1..4);
         println!("node {wiped} is wiped");
         let before = clusters(&cluster).await;
         let old = own(&cluster, wiped).await.expect("it responds").id;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{LIMIT, leader_of, own, scenario};
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::registers::Registers;
 use crate::support::wait_for;
 
@@ -16,7 +16,7 @@ const FEW: usize = 3;
 fn three_nodes_grow_to_five_and_shrink_without_their_leader_while_clients_go_on() {
     let test = "three_nodes_grow_to_five_and_shrink_without_their_leader_while_clients_go_on";
     scenario(&format!("{}::{test}", module_path!()), 5, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let mut cluster = Cluster::prepare_in(&network);
         cluster.set("PEAT_PROMOTE_AFTER_MS", "1000");
         let first: Vec<_> = cluster.nodes[..FEW].iter().map(|node| node.peer_address()).collect();
@@ -29,7 +29,7 @@ fn three_nodes_grow_to_five_and_shrink_without_their_leader_while_clients_go_on(
             }
         }
         wait_voters(&cluster, &[1, 2, 3]).await;
-        let registers = Registers::start(&cluster, &mut random).await;
+        let registers = Registers::start(&cluster, &mut rng).await;
         for node in [4, 5] {
             cluster.nodes[node - 1].start();
             wait_voters(&cluster, &(1..=node).collect::<Vec<_>>()).await;

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{LIMIT, finish, leader_of, other, own, scenario, start};
 use crate::support::api::{Api, WriteOutcome};
 use crate::support::cluster::Cluster;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::registers::Registers;
 use crate::support::wait_for;
 
@@ -29,25 +29,25 @@ const CALLS: [&str; 4] = ["fdatasync", "fsync", "unlink", "rename"];
 fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
     let test = "a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let mut cluster = start(&network, |cluster| {
             cluster.set("PEAT_SNAPSHOT_ENTRIES", &SNAPSHOT_ENTRIES.to_string());
             cluster.set("PEAT_LOG_ENTRIES_KEPT", &ENTRIES_KEPT.to_string());
         })
         .await;
         let (leader, _) = leader_of(&cluster, &[1, 2, 3]).await;
-        let away = other(&network, leader, &mut random);
+        let away = other(&network, leader, &mut rng);
         let behind = own(&cluster, away).await.expect("it responds").applied;
         cluster.nodes[away - 1].kill();
         let running: Vec<_> = (1..=3).filter(|node| *node != away).collect();
         let api = Api::new(running.iter().map(|node| cluster.nodes[node - 1].url()).collect());
         fill(&api, ENTRIES_KEPT + 5 * SNAPSHOT_ENTRIES).await;
-        let registers = Registers::start(&cluster, &mut random).await;
+        let registers = Registers::start(&cluster, &mut rng).await;
 
         let through = cluster.nodes[away - 1].through.clone();
         for _ in 0..DEATHS {
-            let call = CALLS[random.between(0, CALLS.len() as u64) as usize];
-            let when = random.between(1, 12);
+            let call = CALLS[rng.usize(0..CALLS.len())];
+            let when = rng.u64(1..12);
             let probe = cluster.nodes[away - 1].data.with_extension("strace");
             let inject = format!("inject={call}:signal=SIGKILL:when={when}");
             let strace = ["strace", "-D", "-f", "-qq", "-o"].map(str::to_owned);

@@ -13,12 +13,12 @@ mod zombie;
 
 use std::time::Duration;
 
+use fastrand::Rng;
 use serde_json::Value;
 
 use crate::support::cluster::{CALM_ELECTION_MS, Cluster};
 use crate::support::history::Totals;
 use crate::support::net::{Network, scenario};
-use crate::support::random::Random;
 use crate::support::registers::Registers;
 use crate::support::{POLL_INTERVAL, wait_for};
 
@@ -97,7 +97,7 @@ async fn finish(cluster: &Cluster, registers: Registers) -> Totals {
 }
 
 /// Returns the number of a random node other than `node`.
-fn other(network: &Network, node: usize, random: &mut Random) -> usize {
-    let step = random.between(1, network.nodes() as u64) as usize;
+fn other(network: &Network, node: usize, rng: &mut Rng) -> usize {
+    let step = rng.usize(1..network.nodes());
     1 + (node - 1 + step) % network.nodes()
 }

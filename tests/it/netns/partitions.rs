@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use super::{LIMIT, finish, hold, leader_of, other, own, scenario, start};
 use crate::support::cluster::Cluster;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::registers::Registers;
 
 /// Extra terms that a busy machine may cause during a fault that should cause no election.
@@ -15,11 +15,11 @@ const TERMS_BY_CHANCE: u64 = 2;
 fn a_follower_behind_a_link_cut_in_one_direction_disturbs_nobody() {
     let test = "a_follower_behind_a_link_cut_in_one_direction_disturbs_nobody";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let cluster = start(&network, Cluster::calm).await;
-        let registers = Registers::start(&cluster, &mut random).await;
+        let registers = Registers::start(&cluster, &mut rng).await;
         let (leader, term) = leader_of(&cluster, &[1, 2, 3]).await;
-        let follower = other(&network, leader, &mut random);
+        let follower = other(&network, leader, &mut rng);
         for (from, to) in [(leader, follower), (follower, leader)] {
             network.cut(&[(from, to)]);
             hold(|| async {
@@ -43,11 +43,11 @@ fn a_follower_behind_a_link_cut_in_one_direction_disturbs_nobody() {
 fn an_isolated_node_does_not_raise_its_term_and_comes_back_quietly() {
     let test = "an_isolated_node_does_not_raise_its_term_and_comes_back_quietly";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let cluster = start(&network, Cluster::calm).await;
-        let registers = Registers::start(&cluster, &mut random).await;
+        let registers = Registers::start(&cluster, &mut rng).await;
         let (leader, term) = leader_of(&cluster, &[1, 2, 3]).await;
-        let follower = other(&network, leader, &mut random);
+        let follower = other(&network, leader, &mut rng);
         network.isolate(follower);
         let alone = own(&cluster, follower).await.expect("it responds").term;
         hold(|| async {
@@ -66,9 +66,9 @@ fn an_isolated_node_does_not_raise_its_term_and_comes_back_quietly() {
 fn a_leader_that_is_not_heard_or_hears_nobody_is_replaced() {
     let test = "a_leader_that_is_not_heard_or_hears_nobody_is_replaced";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let cluster = start(&network, |_| {}).await;
-        let registers = Registers::start(&cluster, &mut random).await;
+        let registers = Registers::start(&cluster, &mut rng).await;
         for outgoing in [true, false] {
             let (leader, _) = leader_of(&cluster, &[1, 2, 3]).await;
             let others: Vec<_> = (1..=3).filter(|node| *node != leader).collect();
@@ -92,13 +92,13 @@ const TERMS_OF_A_BRIDGE: u64 = 3;
 fn halves_that_meet_in_one_node_keep_one_leader_and_go_on() {
     let test = "halves_that_meet_in_one_node_keep_one_leader_and_go_on";
     scenario(&format!("{}::{test}", module_path!()), 5, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let cluster = start(&network, Cluster::calm).await;
-        let registers = Registers::start(&cluster, &mut random).await;
+        let registers = Registers::start(&cluster, &mut rng).await;
         let (leader, term) = leader_of(&cluster, &[1, 2, 3, 4, 5]).await;
         // Worst case: the leader is in one half, and the bridge is one of its followers.
         let mut rest: Vec<_> = (1..=5).filter(|node| *node != leader).collect();
-        let bridge = rest.remove(random.between(0, 4) as usize);
+        let bridge = rest.remove(rng.usize(0..4));
         let (left, right) = ([leader, rest[0]], [rest[1], rest[2]]);
         println!("leader {leader}, bridge {bridge}");
         network.part(&left, &right);

@@ -1,7 +1,7 @@
 //! Rolling restarts.
 
 use super::{LIMIT, finish, scenario, start};
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::registers::Registers;
 
 /// Number of times each node is restarted.
@@ -11,9 +11,9 @@ const ROUNDS: usize = 2;
 fn every_node_is_restarted_in_turn_and_clients_go_on() {
     let test = "every_node_is_restarted_in_turn_and_clients_go_on";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
+        let mut rng = seeded_rng(test);
         let mut cluster = start(&network, |_| {}).await;
-        let registers = Registers::start(&cluster, &mut random).await;
+        let registers = Registers::start(&cluster, &mut rng).await;
         for _ in 0..ROUNDS {
             for node in 0..cluster.nodes.len() {
                 registers.progress(100, LIMIT).await;

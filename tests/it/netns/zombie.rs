@@ -8,6 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use fastrand::Rng;
+
 use super::{finish, leader_of, scenario, start};
 use crate::support::api::Api;
 use crate::support::cluster::Cluster;
@@ -16,7 +18,7 @@ use crate::support::deliveries::{
 };
 use crate::support::device_fleet::DeviceFleet;
 use crate::support::net::Network;
-use crate::support::random::Random;
+use crate::support::random::seeded_rng;
 use crate::support::registers::Registers;
 use crate::support::wait_for;
 use crate::support::webhook::Receiver;
@@ -42,8 +44,8 @@ enum LeaderFault {
 fn a_leader_frozen_with_a_batch_in_flight_moves_no_cursor_when_it_thaws() {
     let test = "a_leader_frozen_with_a_batch_in_flight_moves_no_cursor_when_it_thaws";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
-        replaced(&network, LeaderFault::Frozen, &mut random).await;
+        let mut rng = seeded_rng(test);
+        replaced(&network, LeaderFault::Frozen, &mut rng).await;
     });
 }
 
@@ -51,19 +53,19 @@ fn a_leader_frozen_with_a_batch_in_flight_moves_no_cursor_when_it_thaws() {
 fn a_leader_cut_off_from_its_peers_but_not_from_its_sinks_moves_no_cursor() {
     let test = "a_leader_cut_off_from_its_peers_but_not_from_its_sinks_moves_no_cursor";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
-        let mut random = Random::announced(test);
-        replaced(&network, LeaderFault::CutOff, &mut random).await;
+        let mut rng = seeded_rng(test);
+        replaced(&network, LeaderFault::CutOff, &mut rng).await;
     });
 }
 
-async fn replaced(network: &Network, fate: LeaderFault, random: &mut Random) {
+async fn replaced(network: &Network, fate: LeaderFault, rng: &mut Rng) {
     let cluster = start(network, |_| {}).await;
     let any = cluster.any();
     let receiver = Receiver::start_at(&Network::client()).await;
     let mut field =
         DeviceFleet::start_at(&any, &Network::client(), 2, CHANGES / 2, DOCUMENTS / 2).await;
     let sinks = create_file_and_webhook(&any, &receiver).await;
-    let registers = Registers::start(&cluster, random).await;
+    let registers = Registers::start(&cluster, rng).await;
     let watch = CursorWatch::start(any.clone(), sinks.values().cloned().collect());
     let webhook = &sinks["webhook"];
     receiver.hold_after(BEFORE);

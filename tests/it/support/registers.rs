@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use fastrand::Rng;
 use reqwest::Method;
 use serde_json::json;
 
 use super::api::{Api, ApiResponse};
 use super::cluster::Cluster;
 use super::history::{self, Action, Operation, Totals};
-use super::random::Random;
 use super::wait_for;
 
 /// The number of registers that all clients share.
@@ -47,7 +47,7 @@ struct Shared {
 
 impl Registers {
     /// Creates the registers and starts the clients.
-    pub async fn start(cluster: &Cluster, random: &mut Random) -> Self {
+    pub async fn start(cluster: &Cluster, rng: &mut Rng) -> Self {
         let any = cluster.any();
         for register in 0..REGISTERS {
             let org = json!({ "org_id": name(register), "display_name": INITIAL });
@@ -67,7 +67,7 @@ impl Registers {
         let clients = (0..CLIENTS_PER_NODE * apis.len())
             .map(|client| {
                 let api = apis[client % apis.len()].clone();
-                tokio::spawn(work(client, api, shared.clone(), Random::seeded(random.next())))
+                tokio::spawn(work(client, api, shared.clone(), rng.fork()))
             })
             .collect();
         Self { shared, apis, clients }
@@ -126,11 +126,11 @@ fn name(register: usize) -> String {
     format!("register-{register}")
 }
 
-async fn work(client: usize, api: Api, shared: Arc<Shared>, mut random: Random) {
+async fn work(client: usize, api: Api, shared: Arc<Shared>, mut rng: Rng) {
     let mut count = 0;
     while shared.running.load(Ordering::SeqCst) {
-        let register = random.between(0, REGISTERS as u64) as usize;
-        let went_well = if random.between(0, READS_PER_WRITE + 1) == 0 {
+        let register = rng.usize(0..REGISTERS);
+        let went_well = if rng.u64(0..=READS_PER_WRITE) == 0 {
             count += 1;
             write(&api, register, format!("{client}.{count}"), &shared).await
         } else {
