@@ -122,10 +122,15 @@ fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
         assert_eq!(listed.as_array().map(Vec::len), Some(2), "{listed}");
         let sequence = &listed[0]["sequence"];
         assert!(run(&format!("sink dead-letters show SINK {sequence}")).stdout.contains("reading"));
+        assert_eq!(
+            counted("sink dead-letters redrive SINK --response 422 --within 1h --dry-run"),
+            3
+        );
+        // `--answer` is the former name of `--response`, and must keep working as a hidden alias.
         assert_eq!(counted("sink dead-letters redrive SINK --answer 422 --within 1h --dry-run"), 3);
         assert!(run("sink dead-letters discard SINK --reason gone").failed(2).contains("--all"));
         assert!(
-            run("sink dead-letters redrive SINK --all --answer 422").failed(2).contains("--all")
+            run("sink dead-letters redrive SINK --all --response 422").failed(2).contains("--all")
         );
         assert_eq!(counted(&format!("sink dead-letters discard SINK {sequence} --reason gone")), 1);
         // The event queued after the discarded one is attempted next, and is also rejected.
