@@ -1,14 +1,20 @@
 //! Seeded randomness: a run's seed determines its schedule, its workloads and the switch's random choices.
 
-/// SplitMix64: small, and identical on every platform.
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
+/// A generator that yields the same choices for a seed on every platform and in every version.
+///
+/// Numbers are mapped to ranges here because a library's mapping may change between its versions, and
+/// recorded seeds must keep reproducing their runs.
 #[derive(Clone, Debug)]
-pub struct Random(u64);
+pub struct Random(SplitMix64);
 
 impl Random {
     /// Returns a generator with the given seed.
     #[must_use]
     pub fn seeded(seed: u64) -> Self {
-        Self(seed)
+        Self(SplitMix64::seed_from_u64(seed))
     }
 
     /// Returns a seed from the system's randomness.
@@ -25,11 +31,7 @@ impl Random {
 
     /// Returns the next number.
     pub fn number(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.0.next_u64()
     }
 
     /// Returns a number below `bound`, which must not be 0.
@@ -58,5 +60,17 @@ impl Random {
             let other = usize::try_from(self.below(at as u64 + 1)).unwrap_or(0);
             items.swap(at, other);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seed_yields_the_splitmix64_reference_sequence() {
+        let mut random = Random::seeded(0);
+        assert_eq!(random.number(), 0xe220_a839_7b1d_cdaf);
+        assert_eq!(random.number(), 0x6e78_9e6a_a1b9_65f4);
     }
 }
