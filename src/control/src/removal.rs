@@ -7,7 +7,7 @@ use peat_gateway_state::record::{Formation, Sink};
 use peat_gateway_state::{Reader, query};
 
 use super::access::{Operation, Resource, authorize};
-use super::disconnections::{self, AffectedDevice};
+use super::disconnections;
 use super::store::Store;
 use super::usage::EnrollmentCounts;
 use super::{Call, Error, Kind, Reply, app_id, org_id};
@@ -74,7 +74,7 @@ impl Deletions {
                 };
                 if let Some(expected) = expected_revision.filter(|expected| *expected != revision) {
                     let detail =
-                        format!("the revision is {revision}, not {expected}; read it again");
+                        format!("the current revision is {revision}, not {expected}; read the resource again and retry");
                     return Err(Error::new(
                         Kind::PreconditionFailed,
                         code::PRECONDITION_FAILED,

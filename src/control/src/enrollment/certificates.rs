@@ -135,7 +135,7 @@ impl Certificates {
         let FormationRef { org, app } = &scope;
         let node_id = MeshNodeId::from_trusted(node);
         let value = query::certificate(snapshot.reader(), org, app, &node_id)?
-            .ok_or_else(|| Error::not_found("certificate of", node))?;
+            .ok_or_else(|| Error::not_found("certificate for", node))?;
         Ok(Reply { value, index: snapshot.index() })
     }
 
@@ -291,7 +291,7 @@ impl Enrollment {
             let formation = scope.formation(&snapshot)?;
             let current = query::certificate(snapshot.reader(), &scope.org, &scope.app, &node)?
                 .filter(|current| current.subject == key)
-                .ok_or_else(|| Error::not_found("certificate of", node.as_str()))?;
+                .ok_or_else(|| Error::not_found("certificate for", node.as_str()))?;
             let sealed = EncryptedGenesis::of(&scope, &formation, &snapshot)?;
             (formation, current, sealed, snapshot.index())
         };
