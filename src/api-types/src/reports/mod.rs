@@ -19,7 +19,6 @@ pub use audit::*;
 pub use backups::*;
 pub use completeness::*;
 pub use documents::*;
-pub use enrollment::RuleVerdict as Verdict;
 pub use enrollment::*;
 pub use flow::*;
 pub use jobs::*;

@@ -31,7 +31,7 @@ use metrics::Metrics;
 pub use peat_gateway_host::private_file::{create, publish};
 pub use save::WriteSnapshot;
 use save::{Job, Saved, newest};
-pub use status::{BackupControl, BackupFailure, BackupStatus};
+pub use status::{BackupControl, BackupFailure, BackupFile, BackupStatus};
 
 /// Delay before a failed snapshot is retried, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(60);

@@ -175,8 +175,8 @@ fn verify_possession(
 ) -> Result<Proof, Error> {
     let rejected = |why: String| Error::new(Kind::Unauthenticated, "proof_refused", why);
     let holder =
-        chain.first().ok_or_else(|| refused("the certificate chain is empty".to_owned()))?;
+        chain.first().ok_or_else(|| rejected("the certificate chain is empty".to_owned()))?;
     certificate::check_possession(holder, statement, signature)
-        .map_err(|error| refused(error.to_string()))?;
+        .map_err(|error| rejected(error.to_string()))?;
     Ok(Proof::Certificate(chain))
 }

@@ -28,7 +28,7 @@ async fn formation_is_created_with_an_encrypted_genesis_for_its_mesh() {
     let (org, app) = (org_id("acme").unwrap(), app_id("alpha").unwrap());
     let sealed = query::genesis(snapshot.reader(), &org, &app).unwrap().unwrap();
     let bound = binding([2; 16], &org, SecretKind::Genesis, "alpha", 1);
-    let opened = service.keyring.open(&bound, &sealed.envelope).await.unwrap();
+    let opened = keyring().open(&bound, &sealed.envelope).await.unwrap();
     let genesis = Genesis::decode(&opened).unwrap();
     assert_eq!(genesis.mesh_id(), created.mesh_id);
     assert_eq!(genesis.mesh_name(), "alpha");

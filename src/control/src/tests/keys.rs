@@ -18,7 +18,7 @@ async fn cluster(keys: Vec<KeySource>) -> (Service, Arc<Memory>) {
     let cluster = Arc::new(Memory::start_with(key_check));
     let service = Service::over(cluster.clone(), ring, Settings::default());
     let report = ReportKeys { node: cluster.node_id(), keys: names };
-    service.propose(&call(), Command::ReportKeys(report)).await.unwrap();
+    Store::new(cluster.clone()).propose(&call(), Command::ReportKeys(report)).await.unwrap();
     (service, cluster)
 }
 
@@ -50,7 +50,7 @@ async fn key_that_a_member_lacks_is_not_activated() {
     let (service, cluster) = cluster(vec![kek(2), kek(1)]).await;
     let old = service.keys.status(&call()).await.unwrap().value.sealing;
     let report = ReportKeys { node: cluster.node_id(), keys: vec![old.clone()] };
-    service.propose(&call(), Command::ReportKeys(report)).await.unwrap();
+    Store::new(cluster).propose(&call(), Command::ReportKeys(report)).await.unwrap();
     let rejected = service.keys.rotate(&call(), 50).await.unwrap_err();
     assert_eq!(rejected.code, "key_missing");
     assert_eq!(service.keys.status(&call()).await.unwrap().value.sealing, old);

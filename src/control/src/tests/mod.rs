@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use peat_gateway_cluster::Consistency;
 use peat_gateway_keys::{Kek, Keyring};
+use peat_gateway_state::Command;
 use peat_gateway_state::command::{Idempotency, QuotaChanges};
 use peat_gateway_state::ids::Hash32;
 
@@ -18,16 +19,20 @@ use super::audit::search::Search;
 use super::documents::ReadOptions;
 use super::documents::listing::{Position, Selection};
 use super::memory::Memory;
+use super::store::Store;
 use super::*;
 
 /// Returns a service on a new cluster that contains the organization `acme`.
 async fn service() -> (Service, Arc<Memory>) {
     let cluster = Arc::new(Memory::start());
-    let keyring = Keyring::local(Kek::from_bytes(&[9; 32]));
-    let service = Service::over(cluster.clone(), keyring, Settings::default());
+    let service = Service::over(cluster.clone(), keyring(), Settings::default());
     let quotas = QuotaChanges::default();
     service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
     (service, cluster)
+}
+
+fn keyring() -> Keyring {
+    Keyring::local(Kek::from_bytes(&[9; 32]))
 }
 
 fn call() -> Call {

@@ -29,24 +29,24 @@ fn bearer(token: &str) -> SinkCredentials {
     SinkCredentials { bearer_token: Some(SecretText::new(token)), ..SinkCredentials::default() }
 }
 
-async fn stored(service: &Service, sink: &str) -> (SinkCredentials, u64) {
-    let snapshot = service.read_newest(0).await.unwrap();
+async fn stored(cluster: &Memory, sink: &str) -> (SinkCredentials, u64) {
+    let snapshot = cluster.read(Consistency::default(), READ_TIMEOUT).await.unwrap();
     let org = org_id("acme").unwrap();
     let id = peat_gateway_state::ids::SinkId::from_trusted(sink);
     let sealed = query::sink_credentials(snapshot.reader(), &org, &id).unwrap().unwrap();
     let version = sealed.record_version;
     let bound = binding([2; 16], &org, SecretKind::SinkCredentials, sink, version);
-    let opened = service.keyring.open(&bound, &sealed.envelope).await.unwrap();
+    let opened = keyring().open(&bound, &sealed.envelope).await.unwrap();
     (SinkCredentials::from_json(&opened).unwrap(), version)
 }
 
 #[tokio::test]
 async fn a_webhook_gets_a_signing_secret_that_is_shown_once() {
-    let (service, _) = service().await;
+    let (service, cluster) = service().await;
     let made = service.sinks.create(&call(), "acme", webhook(URL, None)).await.unwrap().value;
     let secret = made.signing_secret.unwrap();
     assert!(secret.expose().starts_with("whsec_"));
-    let (credentials, version) = stored(&service, made.sink.sink_id.as_str()).await;
+    let (credentials, version) = stored(&cluster, made.sink.sink_id.as_str()).await;
     assert_eq!((credentials.signing_secrets.first(), version), (Some(&secret), 1));
     assert!(standardwebhooks::Webhook::new(secret.expose()).is_ok());
 
@@ -66,7 +66,7 @@ async fn a_retried_creation_shows_the_first_secret_again() {
     );
     cluster.loses_answers.store(false, Ordering::Relaxed);
     let again = service.sinks.create(&key, "acme", webhook(URL, None)).await.unwrap().value;
-    let (credentials, _) = stored(&service, again.sink.sink_id.as_str()).await;
+    let (credentials, _) = stored(&cluster, again.sink.sink_id.as_str()).await;
     assert_eq!(again.signing_secret.as_ref(), credentials.signing_secrets.first());
     assert!(again.signing_secret.is_some());
     let all = service.sinks.list(&call(), "acme", None, 10).await.unwrap().value;
@@ -75,14 +75,14 @@ async fn a_retried_creation_shows_the_first_secret_again() {
 
 #[tokio::test]
 async fn new_credentials_replace_the_old_but_keep_the_signing_secret() {
-    let (service, _) = service().await;
+    let (service, cluster) = service().await;
     let made = service.sinks.create(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
     let made = made.unwrap().value;
     let id = made.sink.sink_id.as_str();
     let changes = SinkChanges { credentials: Some(bearer("two")), ..SinkChanges::default() };
     let changed = service.sinks.update(&call(), "acme", id, None, changes).await.unwrap().value;
     assert!(changed.signing_secret.is_none());
-    let (credentials, version) = stored(&service, id).await;
+    let (credentials, version) = stored(&cluster, id).await;
     assert_eq!(version, 2);
     assert_eq!(credentials.bearer_token.unwrap().expose(), "two");
     assert_eq!(credentials.signing_secrets.first(), made.signing_secret.as_ref());
@@ -219,11 +219,11 @@ async fn credentials_cannot_be_removed() {
 
 #[tokio::test]
 async fn editor_and_shell_artifacts_in_credentials_are_normalized_before_encryption() {
-    let (service, _) = service().await;
+    let (service, cluster) = service().await;
     let given = |token: &str| webhook(URL, Some(bearer(token)));
     let made =
         service.sinks.create(&call(), "acme", given("\u{feff}Bearer t \r\n")).await.unwrap().value;
-    let (credentials, _) = stored(&service, made.sink.sink_id.as_str()).await;
+    let (credentials, _) = stored(&cluster, made.sink.sink_id.as_str()).await;
     assert_eq!(credentials.bearer_token.unwrap().expose(), "t");
 
     let file: String = serde_json::from_str(&format!("\"{CREDS}\"")).unwrap();
@@ -234,7 +234,7 @@ async fn editor_and_shell_artifacts_in_credentials_are_normalized_before_encrypt
         ..webhook(URL, None)
     };
     let made = service.sinks.create(&call(), "acme", new).await.unwrap().value;
-    let (credentials, _) = stored(&service, made.sink.sink_id.as_str()).await;
+    let (credentials, _) = stored(&cluster, made.sink.sink_id.as_str()).await;
     assert_eq!(credentials.creds.unwrap().expose(), file);
 }
 

@@ -67,7 +67,8 @@ fn change<T: EditableRecord>(old: Option<T>, new: Option<T>) -> Option<ChangedPa
         revision: is_edit.then_some(revision),
         by: changed.filter(|_| is_edit).map(|changed| changed.by.clone()),
         fields: differences
-            .filter_map(|(name, differs)| differs.then(|| name.to_owned()))
+            .filter(|(_, differs)| *differs)
+            .map(|(name, _)| name.to_owned())
             .collect(),
         ..ChangedPath::default()
     })
