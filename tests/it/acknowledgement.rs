@@ -20,7 +20,7 @@ const CLIENTS: usize = 6;
 /// then appears long before the sync completes.
 const SLOW: [&str; 2] = ["-e", "inject=fdatasync:delay_enter=15000"];
 /// Makes syncs report success without syncing.
-const LIE: [&str; 2] = ["-e", "inject=fdatasync:retval=0"];
+const SKIP_SYNCS: [&str; 2] = ["-e", "inject=fdatasync:retval=0"];
 
 #[test]
 fn no_write_is_acknowledged_before_a_quorum_has_synced_it() {
@@ -28,7 +28,7 @@ fn no_write_is_acknowledged_before_a_quorum_has_synced_it() {
     let slow = rng.usize(0..3);
     let more = |node| if node == slow { &SLOW[..] } else { &[] };
     let Some(mut traced) = Traced::prepare(more) else { return };
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         traced.start().await;
         let written = traced.write(0, &mut rng).await;
@@ -47,8 +47,8 @@ fn no_write_is_acknowledged_before_a_quorum_has_synced_it() {
 #[test]
 fn trace_check_detects_a_node_whose_syncs_do_nothing() {
     let mut rng = seeded_rng("syncs that do nothing");
-    let Some(mut traced) = Traced::prepare(|_| &LIE[..]) else { return };
-    let _alone = support::alone();
+    let Some(mut traced) = Traced::prepare(|_| &SKIP_SYNCS[..]) else { return };
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         traced.start().await;
         traced.write(0, &mut rng).await;
@@ -84,7 +84,7 @@ impl Traced {
         let mut traces = Vec::new();
         for (number, node) in cluster.nodes.iter_mut().enumerate() {
             let path = directory.path().join(format!("node-{number}.trace"));
-            node.through = trace::strace(&path, more(number));
+            node.wrapper = trace::strace(&path, more(number));
             traces.push(path);
         }
         Some(Self { cluster, traces, _directory: directory })
@@ -102,7 +102,7 @@ impl Traced {
     /// Writes values with markers starting at `first`, through all running nodes. Returns the number of
     /// acknowledged writes.
     async fn write(&self, first: usize, rng: &mut Rng) -> usize {
-        let running = self.cluster.nodes.iter().filter(|node| node.runs());
+        let running = self.cluster.nodes.iter().filter(|node| node.is_started());
         let apis: Vec<_> = running.map(|node| Api::new(vec![node.url()])).collect();
         let writers = (0..CLIENTS).map(|client| {
             let mut rng = rng.fork();
@@ -134,7 +134,7 @@ impl Traced {
         for node in &mut self.cluster.nodes {
             node.kill();
         }
-        let traces: Vec<_> = self.traces.iter().map(|path| read_whole(path)).collect();
+        let traces: Vec<_> = self.traces.iter().map(|path| read_complete(path)).collect();
         trace::check(&traces, 2, |target, bytes| {
             target.starts_with("socket:") && bytes.contains("HTTP/1.1 200")
         })
@@ -142,7 +142,7 @@ impl Traced {
 }
 
 /// Waits for the complete trace, which the tracer finishes after the traced process has exited.
-fn read_whole(path: &std::path::Path) -> Trace {
+fn read_complete(path: &std::path::Path) -> Trace {
     let runtime = tokio::runtime::Handle::current();
     let text = tokio::task::block_in_place(|| {
         runtime.block_on(wait_for("the end of a trace", Duration::from_secs(30), || async {

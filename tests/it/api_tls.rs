@@ -23,7 +23,7 @@ use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
 use crate::support::{self, wait_for};
 
 /// Timeout for a node to start or to detect a changed file, sized for a busy machine.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A node whose API has a certificate.
 struct Fixture {
@@ -72,7 +72,7 @@ impl Fixture {
 
     /// Connects as a client that offers a single ALPN protocol and trusts the CA file.
     async fn connect(&self, protocol: &[u8]) -> Result<TlsStream<TcpStream>, String> {
-        let client = believing(&self.files.join(CA), protocol);
+        let client = trusting(&self.files.join(CA), protocol);
         let stream = TcpStream::connect(self.address()).await.map_err(|error| error.to_string())?;
         let name = ServerName::try_from("127.0.0.1").expect("an address");
         let stream = TlsConnector::from(Arc::new(client)).connect(name, stream).await;
@@ -82,7 +82,7 @@ impl Fixture {
     }
 }
 
-fn believing(authority: &Path, protocol: &[u8]) -> ClientConfig {
+fn trusting(authority: &Path, protocol: &[u8]) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     let authority = CertificateDer::from_pem_file(authority).expect("a certificate");
     roots.add(authority).expect("a CA certificate");
@@ -95,18 +95,18 @@ fn get(path: &str) -> Request<Empty<Bytes>> {
     Request::get(format!("https://127.0.0.1{path}")).body(Empty::new()).expect("a request")
 }
 
-async fn body(answer: Response<Incoming>) -> String {
-    assert_eq!(answer.status(), 200);
-    let bytes = answer.into_body().collect().await.expect("the whole body").to_bytes();
+async fn body(response: Response<Incoming>) -> String {
+    assert_eq!(response.status(), 200);
+    let bytes = response.into_body().collect().await.expect("the whole body").to_bytes();
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// Waits until a response on an existing connection contains `expected`.
-async fn wait_shown(client: &http2::SendRequest<Empty<Bytes>>, path: &str, expected: &str) {
-    wait_for(expected, LIMIT, || {
-        let asked = client.clone().send_request(get(path));
+async fn wait_contains(client: &http2::SendRequest<Empty<Bytes>>, path: &str, expected: &str) {
+    wait_for(expected, TIMEOUT, || {
+        let pending = client.clone().send_request(get(path));
         async move {
-            let shown = body(asked.await.expect("a response")).await;
+            let shown = body(pending.await.expect("a response")).await;
             if shown.contains(expected) { Ok(()) } else { Err(shown) }
         }
     })
@@ -115,65 +115,65 @@ async fn wait_shown(client: &http2::SendRequest<Empty<Bytes>>, path: &str, expec
 
 #[test]
 fn operators_and_devices_are_served_over_tls_while_its_certificate_is_replaced() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let (old, new) = (TestCa::new("old"), TestCa::new("new"));
-        let mut site = Fixture::prepare(&old);
-        site.cluster.start_all();
-        wait_for("an organization over HTTPS", LIMIT, || async {
-            let made = site.run("org create acme --display-name Acme");
-            if made.code == 0 { Ok(()) } else { Err(made) }
+        let mut fixture = Fixture::prepare(&old);
+        fixture.cluster.start_all();
+        wait_for("an organization over HTTPS", TIMEOUT, || async {
+            let created = fixture.run("org create acme --display-name Acme");
+            if created.code == 0 { Ok(()) } else { Err(created) }
         })
         .await;
-        let shown = site.run("cluster status").json();
-        assert_eq!(shown["nodes"][0]["address"], site.url(), "{shown}");
-        site.run("formation create field --org acme --policy open").json();
-        let device = site.files.join("device.key");
-        let asks = "enrollment request drone-1 --org acme --formation field --key-file";
-        let enrolled = site.run(&format!("{asks} {}", text(&device))).json();
+        let shown = fixture.run("cluster status").json();
+        assert_eq!(shown["nodes"][0]["address"], fixture.url(), "{shown}");
+        fixture.run("formation create field --org acme --policy open").json();
+        let device = fixture.files.join("device.key");
+        let enroll_command = "enrollment request drone-1 --org acme --formation field --key-file";
+        let enrolled = fixture.run(&format!("{enroll_command} {}", text(&device))).json();
         assert!(enrolled["formation_secret"].is_string(), "{enrolled}");
 
         // A client that uses plain HTTP on that port, or doesn't trust the CA, fails.
-        site.run_at(&site.url().replace("https", "http"), "org list").failed(6);
-        certificates::write(&site.files, CA, &new.pem);
-        site.run("org list").failed(6);
-        certificates::write(&site.files, CA, &old.pem);
+        fixture.run_at(&fixture.url().replace("https", "http"), "org list").failed(6);
+        certificates::write(&fixture.files, CA, &new.pem);
+        fixture.run("org list").failed(6);
+        certificates::write(&fixture.files, CA, &old.pem);
 
-        let stream = TokioIo::new(site.connect(b"http/1.1").await.expect("a connection"));
+        let stream = TokioIo::new(fixture.connect(b"http/1.1").await.expect("a connection"));
         let (mut client, connection) = http1::handshake(stream).await.expect("HTTP/1.1");
         let connection = tokio::spawn(connection);
         let ready = client.send_request(get("/readyz")).await.expect("a response");
         assert!(body(ready).await.contains("ok"));
         connection.abort();
-        let stream = TokioIo::new(site.connect(b"h2").await.expect("a connection"));
+        let stream = TokioIo::new(fixture.connect(b"h2").await.expect("a connection"));
         let (client, connection) =
             http2::handshake(TokioExecutor::new(), stream).await.expect("HTTP/2");
         let connection = tokio::spawn(connection);
 
         // An unusable certificate is reported, and the old certificate stays in use.
-        certificates::write(&site.files, CERT, "garbage");
-        wait_shown(&client, "/health", "no certificate in PEM form").await;
-        site.connect(b"h2").await.expect("the old certificate");
-        new.sign(2101).write(&site.files);
-        certificates::write(&site.files, CA, &new.pem);
-        wait_for("the new certificate", LIMIT, || site.connect(b"h2")).await;
-        site.run("org list").json();
+        certificates::write(&fixture.files, CERT, "garbage");
+        wait_contains(&client, "/health", "no certificate in PEM form").await;
+        fixture.connect(b"h2").await.expect("the old certificate");
+        new.sign(2101).write(&fixture.files);
+        certificates::write(&fixture.files, CA, &new.pem);
+        wait_for("the new certificate", TIMEOUT, || fixture.connect(b"h2")).await;
+        fixture.run("org list").json();
         let done = "peat_file_reloads_total{result=\"done\",what=\"api_certificate\"} 1";
-        wait_shown(&client, "/metrics", done).await;
+        wait_contains(&client, "/metrics", done).await;
         connection.abort();
     });
 }
 
 #[test]
 fn a_certificate_without_its_key_fails_startup_and_names_the_file() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let mut site = Fixture::prepare(&TestCa::new("one"));
-        certificates::write(&site.files, KEY, "");
-        site.cluster.start_all();
-        let node = &mut site.cluster.nodes[0];
-        assert_eq!(node.wait_exit(LIMIT).await.code(), Some(1));
+        let mut fixture = Fixture::prepare(&TestCa::new("one"));
+        certificates::write(&fixture.files, KEY, "");
+        fixture.cluster.start_all();
+        let node = &mut fixture.cluster.nodes[0];
+        assert_eq!(node.wait_exit(TIMEOUT).await.code(), Some(1));
         let log = node.log_tail();
-        assert!(log.contains(text(&site.files.join(KEY))), "{log}");
+        assert!(log.contains(text(&fixture.files.join(KEY))), "{log}");
     });
 }

@@ -19,30 +19,30 @@ use crate::support::webhook::Receiver;
 use crate::support::{self, wait_for};
 
 /// The offset that a restore adds to every counter.
-const RAISE: u64 = 1_000_000_000;
+const SHIFT: u64 = 1_000_000_000;
 /// Number of changes that the device writes before the backup, and again after the restore.
 const CHANGES: usize = 400;
 const DOCUMENTS: usize = 40;
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Subtracts [`RAISE`] from every document sequence that a restore has raised.
-fn lower(value: &mut Value) {
+/// Subtracts [`SHIFT`] from every document sequence that a restore has raised.
+fn unshift(value: &mut Value) {
     match value {
-        Value::Array(values) => values.iter_mut().for_each(lower),
+        Value::Array(values) => values.iter_mut().for_each(unshift),
         Value::Object(fields) => fields.iter_mut().for_each(|(name, value)| match value.as_u64() {
-            Some(number) if name == "document_sequence" && number >= RAISE => {
-                *value = (number - RAISE).into();
+            Some(number) if name == "document_sequence" && number >= SHIFT => {
+                *value = (number - SHIFT).into();
             }
-            _ => lower(value),
+            _ => unshift(value),
         }),
         _ => {}
     }
 }
 
 /// Returns the API responses, by path, for all records that must survive a restore.
-async fn everything(api: &Api) -> BTreeMap<String, Value> {
+async fn read_all(api: &Api) -> BTreeMap<String, Value> {
     let mut paths = vec!["/orgs".to_owned(), "/cluster/settings".to_owned()];
-    let orgs = wait_for("organizations", LIMIT, || api.get_json("/orgs?limit=1000")).await;
+    let orgs = wait_for("organizations", TIMEOUT, || api.get_json("/orgs?limit=1000")).await;
     for org in orgs.as_array().expect("a list") {
         let org = org["org_id"].as_str().expect("an id");
         for what in ["", "/formations", "/sinks", "/audit?limit=1000", "/journal?limit=1000"] {
@@ -58,7 +58,7 @@ async fn everything(api: &Api) -> BTreeMap<String, Value> {
     }
     let mut found = BTreeMap::new();
     for path in paths {
-        let mut shown = wait_for(&path, LIMIT, || api.get_json(&path)).await;
+        let mut shown = wait_for(&path, TIMEOUT, || api.get_json(&path)).await;
         if let (true, Some(entries)) = (path.contains("/audit"), shown.as_array_mut()) {
             // Reading credentials, documents and the journal adds audit entries.
             entries.retain(|entry| !support::api::records_a_read(entry));
@@ -77,13 +77,13 @@ async fn everything(api: &Api) -> BTreeMap<String, Value> {
 
 async fn cursor(api: &Api, sink: &str) -> (u64, u64) {
     let path = format!("/orgs/acme/sinks/{sink}/cursor");
-    let cursor = wait_for("a cursor", LIMIT, || api.get_json(&path)).await;
+    let cursor = wait_for("a cursor", TIMEOUT, || api.get_json(&path)).await;
     let number = |field: &str| cursor[field].as_u64().expect("a number");
     (number("acknowledged"), number("head"))
 }
 
 async fn wait_delivered(api: &Api, sinks: &[String], at_least: u64) {
-    wait_for("all events in all sinks", LIMIT, || async {
+    wait_for("all events in all sinks", TIMEOUT, || async {
         for sink in sinks {
             let (acknowledged, head) = cursor(api, sink).await;
             if head < at_least || acknowledged < head {
@@ -110,11 +110,11 @@ fn organizations_of(file: &Path) -> u64 {
 
 #[test]
 fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let receiver = Receiver::start().await;
         let folder = tempfile::tempdir().expect("a folder");
-        let mut cluster = Cluster::start_calm(3).await;
+        let mut cluster = Cluster::start_relaxed(3).await;
         let any = cluster.any();
         let mut field = DeviceFleet::start(&any, 1, CHANGES, DOCUMENTS).await;
         let secret = format!("whsec_{}", STANDARD.encode([7u8; 32]));
@@ -127,16 +127,16 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
                 "credentials": { "signing_secret": secret },
             }),
         ] {
-            let made = any.create("/orgs/acme/sinks", &sink).await;
-            sinks.push(made["sink_id"].as_str().expect("an id").to_owned());
+            let created = any.create("/orgs/acme/sinks", &sink).await;
+            sinks.push(created["sink_id"].as_str().expect("an id").to_owned());
         }
         field.begin_writing();
         field.finish_writing().await;
         wait_delivered(&any, &sinks, CHANGES as u64).await;
         let new = json!({ "app_id": FORMATION, "label": "spent since", "max_uses": 1 });
         let token = any.create("/orgs/acme/tokens", &new).await;
-        let before = everything(&any).await;
-        let old = wait_for("the cluster", LIMIT, || any.get_json("/cluster")).await;
+        let before = read_all(&any).await;
+        let old = wait_for("the cluster", TIMEOUT, || any.get_json("/cluster")).await;
 
         let file = folder.path().join("acme.snapshot");
         let follower = (cluster.leader().await + 1) % 3;
@@ -148,19 +148,19 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
         cluster.nodes.iter_mut().for_each(support::cluster::NodeProcess::kill);
 
         let data = folder.path().join("restored");
-        let made = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
-        assert_eq!(made.code, 0, "{made:?}");
+        let created = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
+        assert_eq!(created.code, 0, "{created:?}");
         let mut new = one_node_on(&data);
         new.start_all();
         new.wait_ready().await;
         let api = new.any();
-        let shown = wait_for("the cluster", LIMIT, || api.get_json("/cluster")).await;
+        let shown = wait_for("the cluster", TIMEOUT, || api.get_json("/cluster")).await;
         assert_ne!(shown["cluster_id"], old["cluster_id"]);
         assert_eq!(shown["nodes"].as_array().map(Vec::len), Some(1));
         assert_eq!(shown["nodes"][0]["name"], "node-1");
-        assert!(shown["nodes"][0]["applied_index"].as_u64().expect("a number") > RAISE);
-        let mut after = everything(&api).await;
-        after.values_mut().for_each(lower);
+        assert!(shown["nodes"][0]["applied_index"].as_u64().expect("a number") > SHIFT);
+        let mut after = read_all(&api).await;
+        after.values_mut().for_each(unshift);
         for (path, value) in &before {
             assert_eq!(after.get(path), Some(value), "{path}");
         }
@@ -173,7 +173,7 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
         let target = entry.expect("the restore is audited")["target"].to_string();
         assert!(target.contains(old["cluster_id"].as_str().expect("an id")), "{target}");
         for sink in &sinks {
-            assert_eq!(cursor(&api, sink).await, (RAISE + CHANGES as u64, RAISE + CHANGES as u64));
+            assert_eq!(cursor(&api, sink).await, (SHIFT + CHANGES as u64, SHIFT + CHANGES as u64));
         }
 
         // Until an operator releases the restored cluster, nothing is delivered and no device is dialed.
@@ -181,10 +181,10 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
         assert!(shown["restored"]["unknown"].to_string().contains("2 enabled sinks"), "{shown}");
         let token = token["token_id"].as_str().expect("an id");
         assert_eq!(api.read(&format!("/orgs/acme/tokens/{token}")).await["revoked"], true);
-        wait_for("the notice", LIMIT, || async {
+        wait_for("the notice", TIMEOUT, || async {
             let health = api.get_json("/health").await?;
-            let told = health["problems"].to_string().contains("cluster release");
-            if told { Ok(()) } else { Err(health.to_string()) }
+            let is_reported = health["problems"].to_string().contains("cluster release");
+            if is_reported { Ok(()) } else { Err(health.to_string()) }
         })
         .await;
         let metrics = api.get("/metrics").await.expect("metrics").body;
@@ -195,15 +195,15 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
         // Mesh sync and sink delivery resume.
         field.begin_writing();
         field.finish_writing().await;
-        wait_delivered(&api, &sinks, RAISE + 2 * CHANGES as u64).await;
-        let journal = api.read(&format!("/orgs/acme/journal?after={RAISE}&limit=1000")).await;
+        wait_delivered(&api, &sinks, SHIFT + 2 * CHANGES as u64).await;
+        let journal = api.read(&format!("/orgs/acme/journal?after={SHIFT}&limit=1000")).await;
         let sequences: Vec<u64> = journal
             .as_array()
             .expect("a list")
             .iter()
             .map(|event| event["sequence"].as_u64().expect("a number"))
             .collect();
-        let first = RAISE + CHANGES as u64 + 1;
+        let first = SHIFT + CHANGES as u64 + 1;
         assert_eq!(sequences, (first..first + CHANGES as u64).collect::<Vec<_>>());
         assert_eq!(receiver.rejected(), Vec::<String>::new(), "bad signatures");
         let events: Vec<Value> = receiver
@@ -220,20 +220,20 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
             .map(|event| event["document_sequence"].as_u64().expect("a number"))
             .collect();
         let per_document = (CHANGES / DOCUMENTS) as u64;
-        assert_eq!(documents.iter().filter(|at| **at > RAISE).count() as u64, per_document);
+        assert_eq!(documents.iter().filter(|at| **at > SHIFT).count() as u64, per_document);
         assert!(documents.is_sorted(), "{documents:?}");
     });
 }
 
 #[test]
 fn a_snapshot_under_load_contains_all_previously_acknowledged_writes() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
         let cluster = Cluster::start(3).await;
         let any = cluster.any();
         let load = Load::start(&any, 6).await;
-        wait_for("some load", LIMIT, || async {
+        wait_for("some load", TIMEOUT, || async {
             match load.acknowledged() {
                 count if count > 300 => Ok(()),
                 count => Err(count),
@@ -258,15 +258,15 @@ fn a_snapshot_under_load_contains_all_previously_acknowledged_writes() {
         assert_eq!(organizations_of(&file), 6);
 
         let data = folder.path().join("restored");
-        let made = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
-        assert_eq!(made.code, 0, "{made:?}");
+        let created = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
+        assert_eq!(created.code, 0, "{created:?}");
         let mut new = one_node_on(&data);
         new.start_all();
         new.wait_ready().await;
         let api = new.any();
         for (org, floor) in floors {
             let path = format!("/orgs/{org}");
-            let shown = wait_for("a read", LIMIT, || api.get_json(&path)).await;
+            let shown = wait_for("a read", TIMEOUT, || api.get_json(&path)).await;
             let value: u64 = shown["display_name"].as_str().unwrap().parse().unwrap();
             assert!(value >= floor, "{org}: acknowledged {floor} before the snapshot, has {value}");
         }
@@ -275,7 +275,7 @@ fn a_snapshot_under_load_contains_all_previously_acknowledged_writes() {
 
 #[test]
 fn the_old_and_the_restored_cluster_reject_each_other_and_log_the_remedy() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
         let mut cluster = Cluster::start(3).await;
@@ -288,17 +288,17 @@ fn the_old_and_the_restored_cluster_reject_each_other_and_log_the_remedy() {
         // A restored node replaces the third node, with the same addresses, token and peers.
         cluster.nodes[2].stop();
         let data = folder.path().join("restored");
-        let made = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
-        assert_eq!(made.code, 0, "{made:?}");
+        let created = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
+        assert_eq!(created.code, 0, "{created:?}");
         let old_data = cluster.nodes[2].data.clone();
         cluster.nodes[2].set("PEAT_GATEWAY_DATA_DIR", text(&data));
         cluster.nodes[2].start();
         let (old, new) = (Api::new(vec![url, cluster.nodes[1].url()]), cluster.api(2));
         let logs: Vec<_> = cluster.nodes.iter().map(|node| node.log.clone()).collect();
-        let says = |positions: std::ops::Range<usize>, what: &'static str| {
+        let wait_log = |positions: std::ops::Range<usize>, what: &'static str| {
             let logs = logs[positions].to_vec();
             async move {
-                wait_for(what, LIMIT, || async {
+                wait_for(what, TIMEOUT, || async {
                     let texts = logs.iter().map(|log| std::fs::read_to_string(log).expect("a log"));
                     let all = texts.collect::<String>();
                     let line = all.lines().find(|line| line.contains(what)).map(str::to_owned);
@@ -309,15 +309,15 @@ fn the_old_and_the_restored_cluster_reject_each_other_and_log_the_remedy() {
         };
         // One of the first two nodes leads the old cluster and calls the third member's address.
         for line in [
-            says(0..2, "belongs to another cluster and rejects").await,
-            says(2..3, "rejected a call from a node of another cluster").await,
+            wait_log(0..2, "belongs to another cluster and rejects").await,
+            wait_log(2..3, "rejected a call from a node of another cluster").await,
         ] {
             assert!(line.contains("peat-gateway cluster join"), "{line}");
             assert!(line.contains(old_id.as_str().expect("an id")), "{line}");
         }
         // Both clusters accept writes, and neither sees the other's.
         old.create("/orgs", &json!({ "org_id": "old", "display_name": "Old" })).await;
-        wait_for("the restored node", LIMIT, || new.get_json("/cluster/settings")).await;
+        wait_for("the restored node", TIMEOUT, || new.get_json("/cluster/settings")).await;
         new.create("/orgs", &json!({ "org_id": "new", "display_name": "New" })).await;
         let ids = |shown: Value| -> Vec<String> {
             let orgs = shown.as_array().expect("a list").clone();
@@ -332,7 +332,7 @@ fn the_old_and_the_restored_cluster_reject_each_other_and_log_the_remedy() {
         cluster.nodes[2].stop();
         cluster.nodes[2].set("PEAT_GATEWAY_DATA_DIR", text(&old_data));
         cluster.nodes[2].start();
-        wait_for("the old node to be back", LIMIT, || async {
+        wait_for("the old node to be back", TIMEOUT, || async {
             let orgs = cluster.api(2).get_json("/orgs").await?;
             if ids(orgs) == ["acme", "old"] { Ok(()) } else { Err("not yet".to_owned()) }
         })
@@ -342,11 +342,11 @@ fn the_old_and_the_restored_cluster_reject_each_other_and_log_the_remedy() {
 
 #[test]
 fn two_of_three_disks_are_lost_and_the_third_is_recovered_as_a_new_cluster() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         let mut load = Load::start(&cluster.any(), 4).await;
-        wait_for("some load", LIMIT, || async {
+        wait_for("some load", TIMEOUT, || async {
             match load.acknowledged() {
                 count if count > 200 => Ok(()),
                 count => Err(count),
@@ -367,45 +367,45 @@ fn two_of_three_disks_are_lost_and_the_third_is_recovered_as_a_new_cluster() {
             run(&[&arguments, more].concat())
         };
         // The preview shows what recovery would do. Nothing changes until the data loss is accepted.
-        let looked = recover(&["--keep-unconfirmed-entries"]);
-        let survey: Value = serde_json::from_str(&looked.stdout).expect(&looked.stderr);
+        let dry_run = recover(&["--keep-unconfirmed-entries"]);
+        let survey: Value = serde_json::from_str(&dry_run.stdout).expect(&dry_run.stderr);
         assert_eq!(survey["cluster_id"], old["cluster_id"]);
         assert_eq!(survey["members"].as_array().map(Vec::len), Some(3));
-        let stderr = looked.failed(4);
+        let stderr = dry_run.failed(4);
         let typed: String = survey["kept_hash"].as_str().unwrap().chars().take(12).collect();
         assert!(stderr.contains(&format!("--i-accept-data-loss={typed}")), "{stderr}");
         let wrong = recover(&["--keep-unconfirmed-entries", "--i-accept-data-loss=0123456789ab"]);
         assert!(wrong.failed(4).contains("state hash"));
         let accept = format!("--i-accept-data-loss={typed}");
-        let made = recover(&["--keep-unconfirmed-entries", &accept]).json();
-        assert_ne!(made["cluster_id"], old["cluster_id"]);
+        let created = recover(&["--keep-unconfirmed-entries", &accept]).json();
+        assert_ne!(created["cluster_id"], old["cluster_id"]);
 
         cluster.nodes[2].start();
         let api = cluster.api(2);
-        wait_for("the recovered node", LIMIT, || async {
-            let answer = api.get("/readyz").await?;
-            if answer.status == 200 { Ok(()) } else { Err(answer.body) }
+        wait_for("the recovered node", TIMEOUT, || async {
+            let response = api.get("/readyz").await?;
+            if response.status == 200 { Ok(()) } else { Err(response.body) }
         })
         .await;
         load.check(&api).await;
         api.create("/orgs", &json!({ "org_id": "after", "display_name": "After" })).await;
         let shown = api.read("/cluster").await;
-        assert_eq!(shown["cluster_id"], made["cluster_id"]);
+        assert_eq!(shown["cluster_id"], created["cluster_id"]);
         // A node must not start on the directory that recovery retired.
-        let retired = made["retired"].as_str().expect("the retired directory");
-        let mut aside = one_node_on(Path::new(retired));
-        aside.start_all();
-        let status = aside.nodes[0].wait_exit(LIMIT).await;
-        assert_eq!(status.code(), Some(1), "{}", aside.nodes[0].log_tail());
-        let said = aside.nodes[0].log_tail();
-        assert!(said.contains("must never run again"), "{said}");
+        let retired = created["retired"].as_str().expect("the retired directory");
+        let mut stale = one_node_on(Path::new(retired));
+        stale.start_all();
+        let status = stale.nodes[0].wait_exit(TIMEOUT).await;
+        assert_eq!(status.code(), Some(1), "{}", stale.nodes[0].log_tail());
+        let log = stale.nodes[0].log_tail();
+        assert!(log.contains("must never run again"), "{log}");
         load.stop().await;
     });
 }
 
 #[test]
 fn a_killed_restore_leaves_no_partial_cluster_and_can_be_rerun() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut rng = seeded_rng("killed restores");
         let folder = tempfile::tempdir().expect("a folder");
@@ -439,10 +439,10 @@ fn a_killed_restore_leaves_no_partial_cluster_and_can_be_rerun() {
                 interrupted += 1;
                 let mut node = one_node_on(&data);
                 node.start_all();
-                let status = node.nodes[0].wait_exit(LIMIT).await;
+                let status = node.nodes[0].wait_exit(TIMEOUT).await;
                 assert_eq!(status.code(), Some(1));
-                let said = node.nodes[0].log_tail();
-                assert!(said.contains("run `peat-gateway snapshot restore` on it again"), "{said}");
+                let log = node.nodes[0].log_tail();
+                assert!(log.contains("run `peat-gateway snapshot restore` on it again"), "{log}");
             }
             if data.join("UNFINISHED").exists() || !data.join("FORMAT").exists() {
                 let again = run(&["snapshot", "restore", text(&file), "--data-dir", text(&data)]);
@@ -452,7 +452,7 @@ fn a_killed_restore_leaves_no_partial_cluster_and_can_be_rerun() {
             node.start_all();
             node.wait_ready().await;
             let api = node.any();
-            let orgs = wait_for("orgs", LIMIT, || api.get_json("/orgs?limit=1000")).await;
+            let orgs = wait_for("orgs", TIMEOUT, || api.get_json("/orgs?limit=1000")).await;
             assert_eq!(orgs.as_array().map(Vec::len), Some(50));
         }
         println!("{interrupted} of 8 restores were interrupted");
@@ -462,7 +462,7 @@ fn a_killed_restore_leaves_no_partial_cluster_and_can_be_rerun() {
 
 #[test]
 fn the_commands_reject_unusable_input_and_change_nothing() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
         let cluster = Cluster::start(1).await;
@@ -474,22 +474,22 @@ fn the_commands_reject_unusable_input_and_change_nothing() {
         assert!(!file.exists());
         assert_eq!(run(&["snapshot", "save", text(&file), "--url", "http://127.0.0.1:9"]).code, 6);
         let nowhere = folder.path().join("none/a.snapshot");
-        let said = run(&["snapshot", "save", text(&nowhere), "--url", &url]).failed(1);
-        assert!(said.contains("could not write"), "{said}");
+        let stderr = run(&["snapshot", "save", text(&nowhere), "--url", &url]).failed(1);
+        assert!(stderr.contains("could not write"), "{stderr}");
         assert_eq!(run(&["snapshot", "save", text(&file), "--url", &url]).code, 0);
         assert!(run(&["snapshot", "inspect", text(&file)]).stdout.contains("audit_head"));
 
         let mut bytes = std::fs::read(&file).expect("the snapshot");
         let middle = (128 << 10) + 100;
         bytes[middle] ^= 1;
-        let damaged = folder.path().join("damaged.snapshot");
-        std::fs::write(&damaged, &bytes).expect("a file");
-        assert!(run(&["snapshot", "inspect", text(&damaged)]).failed(4).contains("corrupt"));
+        let corrupt = folder.path().join("damaged.snapshot");
+        std::fs::write(&corrupt, &bytes).expect("a file");
+        assert!(run(&["snapshot", "inspect", text(&corrupt)]).failed(4).contains("corrupt"));
         let data = folder.path().join("data");
         let restore = |file: &Path, data: &Path| {
             run(&["snapshot", "restore", text(file), "--data-dir", text(data)])
         };
-        assert!(restore(&damaged, &data).failed(4).contains("corrupt"));
+        assert!(restore(&corrupt, &data).failed(4).contains("corrupt"));
         assert!(!data.exists(), "a rejected restore creates nothing");
         let used = restore(&file, &cluster.nodes[0].data).failed(4);
         assert!(used.contains("another process is using it"), "{used}");

@@ -11,7 +11,7 @@ use crate::support::cli::{CommandOutput, finish, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, KEK, command};
 use crate::support::{self, ports, wait_for};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a page's `sh` code blocks.
 fn blocks(page: &str) -> Vec<String> {
@@ -83,9 +83,9 @@ impl OperatorShell {
             node.stdout(Stdio::null());
             running.push(Running(node.spawn().expect("the node starts")));
             let api = Api::new(vec![self.url.clone()]);
-            wait_for("the page's node", LIMIT, || async {
-                let answer = api.get("/readyz").await?;
-                if answer.status == 200 { Ok(()) } else { Err(answer.body) }
+            wait_for("the page's node", TIMEOUT, || async {
+                let response = api.get("/readyz").await?;
+                if response.status == 200 { Ok(()) } else { Err(response.body) }
             })
             .await;
         }
@@ -105,7 +105,7 @@ impl Drop for Running {
 
 #[test]
 fn the_pages_on_backing_up_restoring_and_recovering_run_as_written() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
         let mut cluster = Cluster::start(3).await;
@@ -135,7 +135,7 @@ fn the_pages_on_backing_up_restoring_and_recovering_run_as_written() {
             }
             let running = at(new.clone()).run_page(page).await;
             assert_eq!(running.len(), 1, "{page} starts one node");
-            let orgs = wait_for("organizations", LIMIT, || api.get_json("/orgs")).await;
+            let orgs = wait_for("organizations", TIMEOUT, || api.get_json("/orgs")).await;
             assert_eq!(ids(orgs), "acme", "{page}");
         }
     });

@@ -11,7 +11,7 @@ use crate::support::cluster::Cluster;
 use crate::support::disks::{self, Disk, FileSystem};
 use crate::support::{self, wait_for};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn metric(api: &Api, name: &str) -> Result<f64, String> {
     let text = api.get("/metrics").await?.body;
@@ -21,7 +21,7 @@ async fn metric(api: &Api, name: &str) -> Result<f64, String> {
 }
 
 async fn wait_metric(api: &Api, name: &str, above: f64) -> f64 {
-    wait_for(&format!("{name} above {above}"), LIMIT, || async {
+    wait_for(&format!("{name} above {above}"), TIMEOUT, || async {
         match metric(api, name).await? {
             value if value > above => Ok(value),
             value => Err(value.to_string()),
@@ -48,11 +48,11 @@ async fn rename(api: &Api, name: &str) {
 
 #[test]
 fn every_node_with_the_directory_set_saves_its_own_and_keeps_the_newest() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let shared = tempfile::tempdir().expect("a folder");
         let mut cluster = Cluster::prepare(3);
-        cluster.calm();
+        cluster.relax_timeouts();
         // One of the three nodes saves nothing.
         for node in &mut cluster.nodes[..2] {
             node.set("PEAT_BACKUP_DIR", text(shared.path()));
@@ -85,7 +85,7 @@ fn every_node_with_the_directory_set_saves_its_own_and_keeps_the_newest() {
             .iter()
             .map(|node| node["node_id"].as_str().expect("an id").to_owned())
             .collect();
-        wait_for("two snapshots of each of two nodes", LIMIT, || async {
+        wait_for("two snapshots of each of two nodes", TIMEOUT, || async {
             let found = snapshots(shared.path());
             let of = |id: &String| found.iter().filter(|path| text(path).contains(id)).count();
             let mut counts: Vec<_> = ids.iter().map(of).collect();
@@ -109,7 +109,7 @@ fn every_node_with_the_directory_set_saves_its_own_and_keeps_the_newest() {
 
 #[test]
 fn a_full_backup_disk_is_logged_and_counted_and_the_node_keeps_running() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     if let Err(reason) = disks::available(FileSystem::Ext4) {
         println!("NOT RUN: {reason}");
         return;

@@ -10,7 +10,7 @@ use crate::support::cluster::{Cluster, command};
 
 #[test]
 fn bad_requests_get_a_problem_document_and_change_nothing() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
         let api = cluster.any();
@@ -52,11 +52,11 @@ fn bad_requests_get_a_problem_document_and_change_nothing() {
         ];
         for (method, path, body, status) in cases {
             let body = (!body.is_null()).then_some(&body);
-            let answer = api.send(method.clone(), path, body, &[]).await.expect("a response");
-            assert_eq!(answer.status, status, "{method} {path} {body:?}: {}", answer.body);
-            let problem = answer.json();
+            let response = api.send(method.clone(), path, body, &[]).await.expect("a response");
+            assert_eq!(response.status, status, "{method} {path} {body:?}: {}", response.body);
+            let problem = response.json();
             assert_eq!(
-                answer.header("content-type"),
+                response.header("content-type"),
                 Some("application/problem+json"),
                 "{method} {path}"
             );
@@ -66,15 +66,15 @@ fn bad_requests_get_a_problem_document_and_change_nothing() {
             assert_eq!(problem["status"], status);
         }
         let oversize = json!({ "org_id": "b", "display_name": "y".repeat(3 << 20) });
-        let answer = api.send(Method::POST, "/orgs", Some(&oversize), &[]).await;
-        assert!(answer.is_err() || answer.is_ok_and(|answer| answer.status == 413));
+        let response = api.send(Method::POST, "/orgs", Some(&oversize), &[]).await;
+        assert!(response.is_err() || response.is_ok_and(|response| response.status == 413));
         for (name, value, status) in [("if-match", "soon", 400), ("if-match", "\"999999\"", 412)] {
             let body = json!({ "display_name": "Other" });
-            let answer = api
+            let response = api
                 .send(Method::PATCH, "/orgs/acme", Some(&body), &[(name, value)])
                 .await
                 .expect("a response");
-            assert_eq!(answer.status, status, "{}", answer.body);
+            assert_eq!(response.status, status, "{}", response.body);
         }
         let after = api.read("/orgs").await;
         assert_eq!(before, after);
@@ -84,14 +84,15 @@ fn bad_requests_get_a_problem_document_and_change_nothing() {
 
 #[test]
 fn wrong_and_missing_tokens_are_rejected_and_audited() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
         let api = cluster.any();
         for token in ["Bearer wrong", "Basic eDp5"] {
             let headers = [("authorization", token)];
-            let answer = api.send(Method::GET, "/orgs", None, &headers).await.expect("a response");
-            assert_eq!(answer.status, 401, "{}", answer.body);
+            let response =
+                api.send(Method::GET, "/orgs", None, &headers).await.expect("a response");
+            assert_eq!(response.status, 401, "{}", response.body);
         }
         support::wait_for("audited rejections", Duration::from_secs(90), || async {
             let entries = api.get_json("/cluster/audit").await?;
@@ -137,7 +138,7 @@ fn an_open_bind_without_credentials_is_rejected() {
 
 #[test]
 fn a_wrong_key_fails_startup_with_a_clear_error() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(1).await;
         cluster.any().create("/orgs", &json!({ "org_id": "o", "display_name": "O" })).await;
@@ -155,7 +156,7 @@ fn a_wrong_key_fails_startup_with_a_clear_error() {
 
 #[test]
 fn foreign_and_newer_data_directories_are_rejected() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
         std::fs::create_dir_all(&cluster.nodes[0].data).expect("the directory");
@@ -170,7 +171,7 @@ fn foreign_and_newer_data_directories_are_rejected() {
 
 #[test]
 fn a_node_of_another_cluster_is_not_served() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let first = Cluster::start(1).await;
         let mut second = Cluster::start(1).await;

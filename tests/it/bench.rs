@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::support::{alone, cluster::command};
+use super::support::{cluster::command, exclusive};
 
 /// The rows that a run with default options produces.
 const ROWS: [&str; 17] = [
@@ -27,7 +27,7 @@ const ROWS: [&str; 17] = [
 
 #[test]
 fn a_quick_benchmark_measures_every_row_and_meets_no_target_without_its_baseline() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let directory = tempfile::tempdir().expect("a directory");
     let docs = directory.path().join("docs");
     std::fs::create_dir(&docs).expect("a directory");
@@ -41,9 +41,9 @@ fn a_quick_benchmark_measures_every_row_and_meets_no_target_without_its_baseline
         .args(["--json".as_ref(), json.as_os_str(), "--docs".as_ref(), docs.as_os_str()])
         .output()
         .expect("the benchmark starts");
-    let said = String::from_utf8_lossy(&output.stderr);
-    println!("{said}");
-    assert!(output.status.success(), "the benchmark failed: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    println!("{stderr}");
+    assert!(output.status.success(), "the benchmark failed: {stderr}");
 
     let text = std::fs::read_to_string(&json).expect("the results file");
     let run: Value = serde_json::from_str(&text).expect("JSON");
@@ -98,7 +98,7 @@ fn rows_of(mut gateway: std::process::Command, suite: &str) -> Vec<Value> {
 
 #[test]
 fn a_quick_enrollment_benchmark_enrolls_at_every_size() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let rows = quick_rows("enrollment");
     assert_eq!(rows.len(), 2 + usize::from(cfg!(feature = "oidc")));
     for row in rows {
@@ -109,7 +109,7 @@ fn a_quick_enrollment_benchmark_enrolls_at_every_size() {
 
 #[test]
 fn a_quick_benchmark_of_meshes_measures_every_row() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let rows = quick_rows("mesh");
     let names: Vec<_> = rows.iter().map(|row| row["name"].as_str().expect("a name")).collect();
     assert_eq!(
@@ -128,7 +128,7 @@ fn a_quick_benchmark_of_meshes_measures_every_row() {
 
 #[test]
 fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
-    let _alone = alone();
+    let _exclusive = exclusive();
     let rows = rows_of(crate::support::sink_servers::with_servers(), "delivery");
     for kind in ["kafka", "nats", "redis", "postgres", "webhook-batches", "webhook-singly", "file"]
     {

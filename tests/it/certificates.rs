@@ -12,11 +12,11 @@ use crate::support::{self, cli, wait_for};
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 /// Timeout for the metric to update. Nodes count expiring certificates once a minute.
-const COUNT_LIMIT: Duration = Duration::from_secs(90);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(90);
 
 #[test]
 fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
         let url = cluster.nodes[0].url();
@@ -29,7 +29,7 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response
         };
         run("org create acme --display-name Acme").json();
         let options = "--policy open --valid-for 3 --shares-secret false";
-        let made = run(&format!("formation create field --org acme {options}")).json();
+        let created = run(&format!("formation create field --org acme {options}")).json();
         let settings = |days: u64| {
             json!({
                 "certificate_validity_ms": days * DAY_MS,
@@ -37,7 +37,7 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response
                 "mesh_access": "automatic",
             })
         };
-        assert_eq!(made["enrollment"], settings(3));
+        assert_eq!(created["enrollment"], settings(3));
 
         // A certificate's validity is backdated by a minute, so one this short is immediately due for
         // renewal.
@@ -47,9 +47,9 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response
         api.patch("/orgs/acme/formations/field", &patch).await;
         let (key, kept) = (file("drone-1.key"), file("drone-1.json"));
         let ours = format!("--org acme --formation field --key-file {}", cli::text(&key));
-        let answer = run(&format!("enrollment request drone-1 {ours}"));
-        std::fs::write(&kept, &answer.stdout).expect("the response is written");
-        let before = answer.json();
+        let response = run(&format!("enrollment request drone-1 {ours}"));
+        std::fs::write(&kept, &response.stdout).expect("the response is written");
+        let before = response.json();
         assert_eq!(before["formation_secret"], Value::Null);
 
         // An update preserves the settings that it doesn't specify.
@@ -78,8 +78,8 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response
         );
         assert!(!other.exists());
         std::fs::write(&other, [7; 32]).expect("the key is written");
-        let refused = run(&format!("{renew} {theirs}"));
-        assert!(refused.stderr.contains("proof_refused"), "{refused:?}");
+        let rejected = run(&format!("{renew} {theirs}"));
+        assert!(rejected.stderr.contains("proof_refused"), "{rejected:?}");
 
         let log = run("audit list --org acme --formation field").json();
         let actions = log.as_array().expect("entries").iter().map(|entry| &entry["action"]);
@@ -98,7 +98,7 @@ fn a_device_renews_its_certificate_and_keeps_the_rest_of_its_enrollment_response
 
 #[test]
 fn certificates_that_expire_soon_are_counted() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(1).await;
         let api = cluster.any();
@@ -117,7 +117,7 @@ fn certificates_that_expire_soon_are_counted() {
         cluster.nodes[0].stop();
         cluster.nodes[0].start();
         cluster.wait_ready().await;
-        wait_for("the expiring certificate to be counted", COUNT_LIMIT, || async {
+        wait_for("the expiring certificate to be counted", COUNT_TIMEOUT, || async {
             let text = api.get("/metrics").await?.body;
             let shown = text.lines().find(|line| line.starts_with("peat_certificates_expiring "));
             match shown {

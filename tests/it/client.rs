@@ -44,9 +44,9 @@ macro_rules! round_trips {
 
 #[test]
 fn responses_decode_into_their_types_without_loss() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let cluster = Cluster::start_calm(1).await;
+        let cluster = Cluster::start_relaxed(1).await;
         let client = client(&cluster);
         let fleet = DeviceFleet::start_paced(&cluster.any(), Pacing::Stock).await;
         let file = typed(json!({"sink_type": {"File": {"name": "events"}}}));
@@ -99,7 +99,7 @@ fn responses_decode_into_their_types_without_loss() {
 
 #[test]
 fn writes_are_applied_once_across_a_leader_crash_and_lists_are_complete() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         let client = client(&cluster);

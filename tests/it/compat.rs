@@ -15,7 +15,7 @@ use crate::support::{self, wait_for};
 /// The KEK that the fixtures were encrypted with. Must match `tests/fixtures/compat/make`.
 const KEK: &str = "5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a";
 /// Timeout for nodes to start and join, sized for a busy machine.
-const JOIN_LIMIT: Duration = Duration::from_secs(90);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(90);
 /// The fixtures' cluster token.
 const TOKEN: &str = "token-of-the-compat-fixture";
 
@@ -39,17 +39,17 @@ fn version_of(fixture: &Path) -> u16 {
 }
 
 /// Checks that `found` contains everything in `expected`. This build may return additional fields.
-fn has_all_of(path: &str, expected: &Value, found: &Value) {
+fn assert_contains_all(path: &str, expected: &Value, found: &Value) {
     match (expected, found) {
         (Value::Object(expected), Value::Object(found)) => {
             for (name, value) in expected {
-                has_all_of(&format!("{path} {name}"), value, &found[name]);
+                assert_contains_all(&format!("{path} {name}"), value, &found[name]);
             }
         }
         (Value::Array(expected), Value::Array(found)) => {
             assert_eq!(expected.len(), found.len(), "{path}");
             for (number, (expected, found)) in expected.iter().zip(found).enumerate() {
-                has_all_of(&format!("{path} [{number}]"), expected, found);
+                assert_contains_all(&format!("{path} [{number}]"), expected, found);
             }
         }
         _ => assert_eq!(expected, found, "{path}"),
@@ -60,17 +60,17 @@ fn has_all_of(path: &str, expected: &Value, found: &Value) {
 async fn is_unchanged(api: &Api, path: &str, expected: &Value) {
     if path.ends_with("/audit?limit=1000") {
         let before = expected[0]["number"].as_u64().expect("an entry") + 1;
-        has_all_of(path, expected, &api.read(&format!("{path}&before={before}")).await);
+        assert_contains_all(path, expected, &api.read(&format!("{path}&before={before}")).await);
     } else if path.ends_with("/audit/verify") {
         assert_eq!(api.read(path).await["intact"], true, "{path}");
     } else {
-        has_all_of(path, expected, &api.read(path).await);
+        assert_contains_all(path, expected, &api.read(path).await);
     }
 }
 
 /// Returns environment variables that set a process's clock to a minute after the newest recorded event.
-fn clock_of(answers: &Map<String, Value>) -> [(&'static str, String); 3] {
-    let events = answers["/orgs/acme/journal?limit=1000"].as_array().expect("events");
+fn clock_of(responses: &Map<String, Value>) -> [(&'static str, String); 3] {
+    let events = responses["/orgs/acme/journal?limit=1000"].as_array().expect("events");
     let newest = events.iter().filter_map(|event| event["timestamp_ms"].as_u64()).max();
     let newest = Duration::from_millis(newest.expect("an event has a time"));
     let ago =
@@ -85,16 +85,16 @@ fn clock_of(answers: &Map<String, Value>) -> [(&'static str, String); 3] {
 
 /// Waits until a node is ready.
 async fn ready(api: &Api) {
-    wait_for("the node to be ready", JOIN_LIMIT, || async {
-        let answer = api.get("/readyz").await?;
-        if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+    wait_for("the node to be ready", JOIN_TIMEOUT, || async {
+        let response = api.get("/readyz").await?;
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     })
     .await;
 }
 
 #[test]
 fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_nodes_join() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         for fixture in fixtures() {
             let mut cluster = Cluster::prepare(3);
@@ -109,21 +109,22 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             cluster.set("PEAT_CLUSTER_TOKEN", TOKEN);
             cluster.set("PEAT_PROMOTE_AFTER_MS", "1000");
             let member = format!("127.0.0.1:{}", cluster.nodes[0].peer_port);
-            let answers = fs::read_to_string(fixture.join("answers.json")).expect("the responses");
-            let answers: Value = serde_json::from_str(&answers).expect("JSON");
-            let answers = answers.as_object().expect("responses by path");
+            let responses =
+                fs::read_to_string(fixture.join("answers.json")).expect("the responses");
+            let responses: Value = serde_json::from_str(&responses).expect("JSON");
+            let responses = responses.as_object().expect("responses by path");
             // Events are retained for an hour, so rewind the node's clock to when they were recorded.
-            for (name, value) in clock_of(answers) {
+            for (name, value) in clock_of(responses) {
                 cluster.nodes[0].set(name, &value);
             }
             cluster.nodes[0].start();
             let api = cluster.api(0);
             ready(&api).await;
 
-            assert!(answers.len() > 20, "only {} responses", answers.len());
+            assert!(responses.len() > 20, "only {} responses", responses.len());
             // Reading credentials writes an audit entry, so they are read once, at the end.
             let is_silent = |path: &str| !path.ends_with("/credentials");
-            for (path, expected) in answers.iter().filter(|(path, _)| is_silent(path)) {
+            for (path, expected) in responses.iter().filter(|(path, _)| is_silent(path)) {
                 is_unchanged(&api, path, expected).await;
             }
 
@@ -146,12 +147,12 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             api.create("/orgs", &new).await;
             let raised =
                 wait_for("the upgrade to be finished", Duration::from_secs(30), || async {
-                    let answer =
+                    let response =
                         api.send(reqwest::Method::POST, "/cluster/upgrade", None, &[]).await?;
-                    if answer.status == 200 {
-                        Ok(answer.json())
+                    if response.status == 200 {
+                        Ok(response.json())
                     } else {
-                        Err(format!("{answer:?}"))
+                        Err(format!("{response:?}"))
                     }
                 })
                 .await;
@@ -159,7 +160,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
 
             // After a restart, the node recovers the upgraded state from the log and a snapshot.
             cluster.nodes[0].kill();
-            for (name, _) in clock_of(answers) {
+            for (name, _) in clock_of(responses) {
                 cluster.nodes[0].unset(name);
             }
             cluster.nodes[0].start();
@@ -174,7 +175,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
                 node.set("PEAT_JOIN", &member);
                 node.start();
             }
-            wait_for("three voters", JOIN_LIMIT, || async {
+            wait_for("three voters", JOIN_TIMEOUT, || async {
                 let cluster = api.get_json("/cluster").await?;
                 let nodes = cluster["nodes"].as_array().cloned().unwrap_or_default();
                 match nodes.iter().filter(|node| node["voter"] == true).count() {
@@ -186,7 +187,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             cluster.wait_ready().await;
             cluster.wait_equal().await;
             let joined = cluster.api(2);
-            for (path, expected) in answers {
+            for (path, expected) in responses {
                 if !CHANGED.iter().any(|changed| path.ends_with(changed)) {
                     is_unchanged(&joined, path, expected).await;
                 }

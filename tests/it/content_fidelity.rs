@@ -28,13 +28,13 @@ struct Fixture {
 }
 
 fn with_gateway(test: impl AsyncFnOnce(Fixture)) {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async { test(Fixture::start().await).await });
 }
 
 impl Fixture {
     async fn start() -> Self {
-        let cluster = Cluster::start_calm(1).await;
+        let cluster = Cluster::start_relaxed(1).await;
         let api = cluster.any();
         api.create("/orgs", &json!({"org_id": "acme", "display_name": "Acme"})).await;
         api.create("/orgs/acme/sinks", &json!({"sink_type": {"File": {"name": "events"}}})).await;
@@ -139,7 +139,7 @@ fn put(device: &MeshNode, key: &str, value: &str) {
     device.write(&Change::Put { key: key.to_owned(), fields }).expect("the write succeeds");
 }
 
-async fn wait_holds(device: &MeshNode, key: &str, value: &str) {
+async fn wait_value(device: &MeshNode, key: &str, value: &str) {
     wait_for(&format!("{key} = {value} on a device"), TIMEOUT, || async {
         let held = device.document(key).map(|document| document.json);
         if held == Some(json!({"v": value})) { Ok(()) } else { Err(held) }
@@ -249,7 +249,7 @@ fn both_sides_of_a_conflict_reach_the_sink() {
         let a = fixture.device("a", &[]).await;
         let b = fixture.device("b", &[&a.address()]).await;
         put(&a, KEY, "base");
-        wait_holds(&b, KEY, "base").await;
+        wait_value(&b, KEY, "base").await;
         b.stop().await;
         a.stop().await;
 
@@ -283,7 +283,7 @@ fn a_returning_device_does_not_roll_a_document_back() {
         let b = fixture.device("b", &[&a.address()]).await;
         put(&a, KEY, "OLD");
         fixture.wait_content(KEY, &json!({"v": "OLD"})).await;
-        wait_holds(&b, KEY, "OLD").await;
+        wait_value(&b, KEY, "OLD").await;
         b.stop().await;
         put(&a, KEY, "NEW");
         fixture.wait_content(KEY, &new).await;
@@ -310,7 +310,7 @@ fn an_unknown_version_marks_a_document_diverged_until_the_devices_agree() {
         let a = fixture.device("a", &[]).await;
         let b = fixture.device("b", &[&a.address()]).await;
         put(&a, KEY, "OLD");
-        wait_holds(&b, KEY, "OLD").await;
+        wait_value(&b, KEY, "OLD").await;
         b.stop().await;
         put(&a, KEY, "NEW");
         a.stop().await;
@@ -342,7 +342,7 @@ fn an_unknown_version_marks_a_document_diverged_until_the_devices_agree() {
 
         b.stop().await;
         let b = fixture.device("b", &[&fixture.gateway, &a.address()]).await;
-        wait_holds(&b, KEY, "NEW").await;
+        wait_value(&b, KEY, "NEW").await;
         fixture.wait_content(KEY, &new).await;
     });
 }

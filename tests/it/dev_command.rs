@@ -60,7 +60,7 @@ impl Dev {
         }
     }
 
-    fn say(&mut self, key: &str) {
+    fn send_key(&mut self, key: &str) {
         writeln!(self.stdin, "{key}").expect("dev reads its stdin");
     }
 
@@ -68,11 +68,11 @@ impl Dev {
     fn kill_leader(&mut self) {
         let limit = Instant::now() + Duration::from_secs(60);
         loop {
-            self.say("k");
-            let answer = self.wait_line("the response to k", |line| {
+            self.send_key("k");
+            let response = self.wait_line("the response to k", |line| {
                 line.starts_with("killed ") || line.starts_with("there is currently no leader")
             });
-            if answer.starts_with("killed ") {
+            if response.starts_with("killed ") {
                 return;
             }
             assert!(Instant::now() < limit, "dev finds no leader:\n{}", self.seen.join("\n"));
@@ -151,7 +151,7 @@ fn pid_of(data: &Path, node: usize) -> Option<i32> {
     std::fs::read_to_string(data.join(format!("node-{node}/pid"))).ok()?.trim().parse().ok()
 }
 
-fn runs(data: &Path, node: usize) -> bool {
+fn is_running(data: &Path, node: usize) -> bool {
     pid_of(data, node).is_some_and(alive)
 }
 
@@ -161,7 +161,7 @@ fn alive(pid: i32) -> bool {
 
 #[test]
 fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_directory() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     let root = tempfile::tempdir().expect("a temporary directory");
     let data = root.path().join("dev");
     let ports = PortRange::claim();
@@ -183,9 +183,9 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
         std::thread::sleep(support::POLL_INTERVAL);
     }
     let after = wait_delivered(&sink, delivered(&sink).max(before) + 50);
-    dev.say("r");
+    dev.send_key("r");
     let limit = Instant::now() + Duration::from_secs(30);
-    while !(1..=3).all(|node| runs(&data, node)) {
+    while !(1..=3).all(|node| is_running(&data, node)) {
         assert!(Instant::now() < limit, "r restarted no node");
         std::thread::sleep(support::POLL_INTERVAL);
     }
@@ -201,7 +201,7 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
     assert!(!second.status.success());
     let text = String::from_utf8_lossy(&second.stderr);
     assert!(text.contains("in use"), "{text}");
-    again.say("q");
+    again.send_key("q");
     assert!(again.wait_exit().success());
 }
 
@@ -219,7 +219,7 @@ fn dev_reports_clearly_that_a_port_is_in_use() {
 
 #[test]
 fn dev_delivers_to_a_given_server_and_shows_its_progress() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     let Some(redis) = support::runtime().block_on(Server::prepare(Kind::Redis).started("")) else {
         return;
     };
@@ -230,7 +230,7 @@ fn dev_delivers_to_a_given_server_and_shows_its_progress() {
     dev.wait_line("the Redis sink", |line| {
         line.starts_with("Redis    running") && !line.contains("acknowledged=0 ")
     });
-    assert_ne!(redis.ask(&["XLEN", "peat_dev"]).trim(), "0");
+    assert_ne!(redis.query(&["XLEN", "peat_dev"]).trim(), "0");
     let url = format!("http://127.0.0.1:{port}");
     let mut list = command();
     list.args(["sink", "list", "--org", "demo", "-o", "json", "--url", &url]);
@@ -238,6 +238,6 @@ fn dev_delivers_to_a_given_server_and_shows_its_progress() {
     let names: Vec<_> =
         sinks.as_array().expect("a list").iter().map(|sink| &sink["name"]).collect();
     assert_eq!(names, ["Files", "Redis"]);
-    dev.say("q");
+    dev.send_key("q");
     assert!(dev.wait_exit().success());
 }

@@ -20,7 +20,7 @@ const WRITERS: usize = 8;
 
 #[test]
 fn acknowledged_writes_survive_kill_9_of_all_nodes_at_once() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut rng = seeded_rng("kill 9 of all nodes");
         let mut cluster = Cluster::start(3).await;
@@ -53,7 +53,7 @@ fn power_cuts(kind: FileSystem) {
         support::not_run(&format!("power cuts of all nodes on {kind:?}"), &reason);
         return;
     }
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut rng = seeded_rng(&format!("power cuts on {kind:?}"));
         let cuts = std::env::var("PEAT_TEST_POWER_CUTS")
@@ -98,7 +98,7 @@ fn power_cuts(kind: FileSystem) {
 
 #[test]
 fn a_retry_after_an_unknown_outcome_with_the_same_key_has_one_effect() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         let any = cluster.any();
@@ -109,15 +109,15 @@ fn a_retry_after_an_unknown_outcome_with_the_same_key_has_one_effect() {
         let leader = cluster.leader().await;
         cluster.nodes[leader].kill();
         let again = wait_for("the retry's response", Duration::from_secs(20), || async {
-            let answer = any.send(reqwest::Method::POST, "/orgs", Some(&body), &key).await?;
-            if answer.status == 201 { Ok(answer) } else { Err(format!("{answer:?}")) }
+            let response = any.send(reqwest::Method::POST, "/orgs", Some(&body), &key).await?;
+            if response.status == 201 { Ok(response) } else { Err(format!("{response:?}")) }
         })
         .await;
         assert_eq!(again.json()["org_id"], "once");
         let other = json!({ "org_id": "twice", "display_name": "Twice" });
         let reused = any.send(reqwest::Method::POST, "/orgs", Some(&other), &key).await;
         let reused = match reused {
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err(_) => any
                 .send(reqwest::Method::POST, "/orgs", Some(&other), &key)
                 .await
@@ -132,7 +132,7 @@ fn a_retry_after_an_unknown_outcome_with_the_same_key_has_one_effect() {
 
 #[test]
 fn a_write_with_an_idempotency_key_is_applied_once_even_if_its_leader_freezes() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(3).await;
         let leader = cluster.leader().await;
@@ -150,8 +150,8 @@ fn a_write_with_an_idempotency_key_is_applied_once_even_if_its_leader_freezes() 
             })
         });
         for request in requests.collect::<Vec<_>>() {
-            let answer = request.await.expect("no panic").expect("a response");
-            assert_eq!(answer.status, 201, "{}", answer.body);
+            let response = request.await.expect("no panic").expect("a response");
+            assert_eq!(response.status, 201, "{}", response.body);
         }
         // The old leader must discard the writes that reached it while it was frozen.
         cluster.nodes[leader].thaw();

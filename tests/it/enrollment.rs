@@ -19,29 +19,34 @@ const DEVICES: u8 = 40;
 /// Number of tokens, tested sequentially. The leader is killed while each is in use.
 const TOKENS: u8 = 5;
 /// How long a device keeps retrying.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The final outcome for a device.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum EnrollmentOutcome {
     Enrolled(String),
-    Refused(String),
+    Rejected(String),
 }
 
 /// Sends the enrollment request to each node in turn until it gets a definitive response.
-async fn ask(urls: Vec<String>, number: u8, device: Device, token: String) -> EnrollmentOutcome {
+async fn request_enrollment(
+    urls: Vec<String>,
+    number: u8,
+    device: Device,
+    token: String,
+) -> EnrollmentOutcome {
     // Each device has its own source address, like a real one.
     let source = IpAddr::V4(Ipv4Addr::new(127, 0, 1, number));
     let api = Api::from_address(urls, source);
     let path = "/orgs/acme/formations/field/enroll";
-    wait_for("a response to a device", PATIENCE, || async {
+    wait_for("a response to a device", TIMEOUT, || async {
         let body = device.request("acme/field", Some(&token));
-        let nobody = [("authorization", "")];
-        let answer = api.send(Method::POST, path, Some(&body), &nobody).await?;
-        match answer.status {
-            200 => Ok(EnrollmentOutcome::Enrolled(answer.json()["certificate"].to_string())),
-            401 | 409 => Ok(EnrollmentOutcome::Refused(answer.json()["code"].to_string())),
-            _ => Err(format!("{answer:?}")),
+        let anonymous = [("authorization", "")];
+        let response = api.send(Method::POST, path, Some(&body), &anonymous).await?;
+        match response.status {
+            200 => Ok(EnrollmentOutcome::Enrolled(response.json()["certificate"].to_string())),
+            401 | 409 => Ok(EnrollmentOutcome::Rejected(response.json()["code"].to_string())),
+            _ => Err(format!("{response:?}")),
         }
     })
     .await
@@ -49,7 +54,7 @@ async fn ask(urls: Vec<String>, number: u8, device: Device, token: String) -> En
 
 #[test]
 fn a_single_use_token_enrolls_one_of_forty_devices_while_the_leader_is_killed() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut rng = seeded_rng("one of forty");
         let mut cluster = Cluster::start(3).await;
@@ -58,13 +63,13 @@ fn a_single_use_token_enrolls_one_of_forty_devices_while_the_leader_is_killed() 
         api.create("/orgs/acme/formations", &json!({"app_id": "field"})).await;
         for round in 0..TOKENS {
             let new = json!({"app_id": "field", "label": format!("round {round}"), "max_uses": 1});
-            let made = api.create("/orgs/acme/tokens", &new).await;
-            let token = made["token"].as_str().expect("the token").to_owned();
+            let created = api.create("/orgs/acme/tokens", &new).await;
+            let token = created["token"].as_str().expect("the token").to_owned();
             let urls: Vec<_> = cluster.nodes.iter().map(|node| node.url()).collect();
-            let asking: Vec<_> = (1..=DEVICES)
+            let requests: Vec<_> = (1..=DEVICES)
                 .map(|number| {
                     let device = Device::new(format!("drone-{round}-{number}"));
-                    tokio::spawn(ask(urls.clone(), number, device, token.clone()))
+                    tokio::spawn(request_enrollment(urls.clone(), number, device, token.clone()))
                 })
                 .collect();
             let leader = cluster.leader().await;
@@ -72,15 +77,17 @@ fn a_single_use_token_enrolls_one_of_forty_devices_while_the_leader_is_killed() 
             cluster.nodes[leader].kill();
             cluster.leader().await;
             cluster.start_all();
-            let mut told: BTreeMap<EnrollmentOutcome, usize> = BTreeMap::new();
-            for device in asking {
-                *told.entry(device.await.expect("no device panics")).or_default() += 1;
+            let mut outcomes: BTreeMap<EnrollmentOutcome, usize> = BTreeMap::new();
+            for device in requests {
+                *outcomes.entry(device.await.expect("no device panics")).or_default() += 1;
             }
-            let enrolled =
-                told.keys().filter(|told| matches!(told, EnrollmentOutcome::Enrolled(_))).count();
-            assert_eq!(enrolled, 1, "{told:?}");
+            let enrolled = outcomes
+                .keys()
+                .filter(|outcome| matches!(outcome, EnrollmentOutcome::Enrolled(_)))
+                .count();
+            assert_eq!(enrolled, 1, "{outcomes:?}");
             cluster.wait_ready().await;
-            let id = made["token_id"].as_str().expect("its id");
+            let id = created["token_id"].as_str().expect("its id");
             let token = api.read(&format!("/orgs/acme/tokens/{id}")).await;
             assert_eq!(token["uses"], 1, "{token}");
         }
@@ -98,7 +105,7 @@ fn page_on_enrolling_runs_as_written() {
 
 #[test]
 fn an_operator_enrolls_devices_from_the_command_line() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
         let url = cluster.nodes[0].url();
@@ -128,23 +135,23 @@ fn an_operator_enrolls_devices_from_the_command_line() {
 
         json("formation update field --org acme --policy strict");
         let second = directory.path().join("second.key");
-        let asks = format!(
+        let enroll_command = format!(
             "enrollment request drone-2 --org acme --formation field --key-file {}",
             cli::text(&second)
         );
-        assert_eq!(json(&asks)["decision"], "Pending");
+        assert_eq!(json(&enroll_command)["decision"], "Pending");
         let waiting = json("enrollment list --org acme --formation field");
         let key = waiting[0]["public_key"].as_str().expect("a key").to_owned();
         json(&format!("enrollment approve {key} drone-2 --org acme --formation field"));
-        assert!(json(&asks)["certificate"].is_string());
+        assert!(json(&enroll_command)["certificate"].is_string());
 
         let listed = json("certificate list --org acme --formation field");
         let names: Vec<&Value> =
             listed.as_array().expect("certificates").iter().map(|one| &one["peer_id"]).collect();
         assert_eq!(names, ["drone-1", "drone-2"]);
         json("certificate revoke drone-1 --org acme --formation field --reason stolen --eject");
-        let refused = run(&request).stderr;
-        assert!(refused.contains("key_revoked"), "{refused}");
+        let stderr = run(&request).stderr;
+        assert!(stderr.contains("key_revoked"), "{stderr}");
         let revoked = json("certificate revocations --org acme --formation field");
         assert_eq!(revoked[0]["reason"], "stolen");
     });

@@ -23,7 +23,7 @@ use crate::support::key_servers::{self, VAULT_ROOT};
 use crate::support::{self, wait_for};
 
 const SECRET: &[u8] = b"the genesis of a mesh";
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn binding() -> Binding<'static> {
     Binding {
@@ -52,12 +52,12 @@ fn vault_ring(vault: &key_servers::Vault, key: &str) -> Keyring {
 
 /// Checks the guarantees that every provider must give. `ring` creates a keyring with no cached data key, and
 /// `wrong` has a different key.
-async fn keeps_its_promises(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
+async fn assert_guarantees(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
     let here = binding();
     let sealed = ring().seal(&here, SECRET).await.expect("it is encrypted");
     assert!(!sealed.windows(SECRET.len()).any(|window| window == SECRET));
     assert_eq!(ring().open(&here, &sealed).await.expect("it decrypts").as_slice(), SECRET);
-    let refused = |what: String, opened: Result<Zeroizing<Vec<u8>>, KeyError>| match opened {
+    let rejected = |what: String, opened: Result<Zeroizing<Vec<u8>>, KeyError>| match opened {
         Err(KeyError::Refused { .. } | KeyError::WrongKey { .. }) => {}
         // The emulator returns `AccessDenied` instead of AWS's `IncorrectKeyException`.
         Err(KeyError::Unavailable(reason)) if reason.starts_with("AccessDenied") => {}
@@ -72,37 +72,38 @@ async fn keeps_its_promises(ring: &dyn Fn() -> Keyring, wrong: &Keyring) {
         ("moved to another kind", Binding { kind: SecretKind::SinkCredentials, ..here }),
         ("taken to another cluster", Binding { seal_domain: [2; 16], ..here }),
     ];
-    for (what, place) in elsewhere {
-        refused(what.to_owned(), ring().open(&place, &sealed).await);
+    for (what, other_binding) in elsewhere {
+        rejected(what.to_owned(), ring().open(&other_binding, &sealed).await);
         // A keyring that has cached the secret's data key must also reject it.
         let warm = ring();
         warm.open(&here, &sealed).await.expect("it decrypts");
-        refused(format!("{what}, data key cached"), warm.open(&place, &sealed).await);
+        rejected(format!("{what}, data key cached"), warm.open(&other_binding, &sealed).await);
     }
-    refused("wrong key".to_owned(), wrong.open(&here, &sealed).await);
+    rejected("wrong key".to_owned(), wrong.open(&here, &sealed).await);
     // Sample lengths from the header through the trailing tag, because requests to a real provider are slow.
     let warm = ring();
     for at in (0..sealed.len()).filter(|at| at % 13 == 0 || *at > sealed.len() - 4) {
-        refused(format!("first {at} bytes"), warm.open(&here, &sealed[..at]).await);
+        rejected(format!("first {at} bytes"), warm.open(&here, &sealed[..at]).await);
     }
     for at in (0..sealed.len()).step_by(11) {
-        let mut damaged = sealed.clone();
-        damaged[at] ^= 1;
-        refused(format!("flipped byte {at}"), warm.open(&here, &damaged).await);
+        let mut corrupt = sealed.clone();
+        corrupt[at] ^= 1;
+        rejected(format!("flipped byte {at}"), warm.open(&here, &corrupt).await);
     }
     // Downgrade attempts: to the format version that has no binding, and to plaintext.
     let mut version_1 = sealed.clone();
     version_1[4] = 1;
-    refused("version 1".to_owned(), ring().open(&here, &version_1).await);
-    let clear = Keyring::plaintext().seal(&here, SECRET).await.expect("it is stored in plaintext");
-    refused("plaintext".to_owned(), ring().open(&here, &clear).await);
+    rejected("version 1".to_owned(), ring().open(&here, &version_1).await);
+    let plaintext =
+        Keyring::plaintext().seal(&here, SECRET).await.expect("it is stored in plaintext");
+    rejected("plaintext".to_owned(), ring().open(&here, &plaintext).await);
 }
 
 #[test]
 fn a_local_key_meets_the_key_provider_guarantees() {
     support::runtime().block_on(async {
         let ring = |byte: u8| Keyring::local(Kek::from_bytes(&[byte; 32]));
-        keeps_its_promises(&|| ring(1), &ring(2)).await;
+        assert_guarantees(&|| ring(1), &ring(2)).await;
     });
 }
 
@@ -114,7 +115,7 @@ fn vault_transit_meets_the_key_provider_guarantees() {
         for key in ["one", "two"] {
             vault.make_key(key).await;
         }
-        keeps_its_promises(&|| vault_ring(&vault, "one"), &vault_ring(&vault, "two")).await;
+        assert_guarantees(&|| vault_ring(&vault, "one"), &vault_ring(&vault, "two")).await;
 
         // A key version that the server no longer decrypts is unusable, even though the key exists.
         let sealed = vault_ring(&vault, "one").seal(&binding(), SECRET).await.expect("encrypted");
@@ -137,8 +138,8 @@ fn vault_transit_meets_the_key_provider_guarantees() {
 
         // The server ignores the context of a key that isn't derived.
         vault.call(Method::POST, "transit/keys/plain", json!({})).await;
-        let refused = vault_ring(&vault, "plain").seal(&binding(), SECRET).await;
-        let Err(KeyError::Unavailable(reason)) = refused else { panic!("{refused:?}") };
+        let rejected = vault_ring(&vault, "plain").seal(&binding(), SECRET).await;
+        let Err(KeyError::Unavailable(reason)) = rejected else { panic!("{rejected:?}") };
         assert!(reason.contains("derived=true"), "{reason}");
     });
 }
@@ -149,19 +150,19 @@ const KMS_KEYS: &str = "PEAT_TEST_KMS_KEYS";
 
 #[test]
 #[cfg(feature = "aws-kms")]
-fn aws_kms_keeps_the_promises_of_key_providers() {
+fn aws_kms_meets_the_key_provider_guarantees() {
     use peat_gateway_keys::KmsKey;
     support::runtime().block_on(async {
         if let Ok(keys) = std::env::var(KMS_KEYS) {
             let (one, two) = keys.split_once(',').expect("two ARNs");
             let ring = |arn: &str| Keyring::new(vec![KeySource::AwsKms(KmsKey::new(arn))]);
-            return keeps_its_promises(&|| ring(one), &ring(two)).await;
+            return assert_guarantees(&|| ring(one), &ring(two)).await;
         }
         let what = "the key provider aws-kms, against an emulator that encrypts";
         let Some(kms) = key_servers::Kms::start(what).await else { return };
         let keys = format!("{},{}", kms.make_key().await, kms.make_key().await);
         // The AWS SDK reads the process environment, which tests may share, so this test runs in a child process.
-        let name = "key_providers::aws_kms_keeps_the_promises_of_key_providers";
+        let name = "key_providers::aws_kms_meets_the_key_provider_guarantees";
         let mut test = std::process::Command::new(std::env::current_exe().expect("this test"));
         test.args(["--exact", name, "--nocapture"]).env(KMS_KEYS, keys).envs(kms.variables());
         let ended = support::cli::finish(test);
@@ -195,15 +196,15 @@ async fn imported(wrapped_key: &[u8], variables: Vec<(&str, String)>) {
     std::fs::write(&file, stored).expect("the file is written");
     let (file, url) = (support::cli::text(&file), cluster.nodes[0].url());
     let create = ["formation", "create", "field", "--org", "acme", "--genesis-file", file];
-    let made = support::cli::run(&[&create[..], &["--url", &url, "-o", "json"]].concat()).json();
-    assert_eq!(made["mesh_id"], genesis.mesh_id());
+    let created = support::cli::run(&[&create[..], &["--url", &url, "-o", "json"]].concat()).json();
+    assert_eq!(created["mesh_id"], genesis.mesh_id());
     // The genesis has been re-encrypted with the cluster's own key, and can be decrypted.
     api.read("/orgs/acme/formations/field/credentials").await;
 }
 
 #[test]
 fn a_genesis_that_the_legacy_gateway_encrypted_with_vault_is_imported() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let what = "importing a genesis encrypted with Vault's Transit engine";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
@@ -228,7 +229,7 @@ fn a_genesis_that_the_legacy_gateway_encrypted_with_vault_is_imported() {
 #[test]
 #[cfg(feature = "aws-kms")]
 fn a_genesis_that_the_legacy_gateway_encrypted_with_aws_kms_is_imported() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let what = "importing a genesis encrypted with AWS KMS, against an emulator";
         let Some(kms) = key_servers::Kms::start(what).await else { return };
@@ -246,14 +247,14 @@ fn a_genesis_that_the_legacy_gateway_encrypted_with_aws_kms_is_imported() {
 /// Sends one request to create a formation, without retrying.
 async fn create_formation(api: &Api, app: &str) -> (u16, Value) {
     let body = json!({ "app_id": app });
-    let answer = api.send(Method::POST, "/orgs/acme/formations", Some(&body), &[]).await;
-    let answer = answer.expect("the node responds");
-    (answer.status, answer.json())
+    let response = api.send(Method::POST, "/orgs/acme/formations", Some(&body), &[]).await;
+    let response = response.expect("the node responds");
+    (response.status, response.json())
 }
 
 #[test]
 fn a_vault_outage_blocks_only_work_that_needs_a_new_key_and_not_failover() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let what = "a key provider outage in a three-node cluster";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
@@ -280,7 +281,7 @@ fn a_vault_outage_blocks_only_work_that_needs_a_new_key_and_not_failover() {
         // Every node prefetches the data keys that it would need as the leader.
         for position in 0..3 {
             let api = cluster.api(position);
-            wait_for("data keys on every node", LIMIT, || async {
+            wait_for("data keys on every node", TIMEOUT, || async {
                 let text = api.get("/metrics").await?.body;
                 let line =
                     text.lines().find(|line| line.starts_with("peat_key_provider_data_keys "));
@@ -322,7 +323,7 @@ fn a_vault_outage_blocks_only_work_that_needs_a_new_key_and_not_failover() {
         let next = cluster.leader().await;
         assert_ne!(next, leader);
         let log = cluster.nodes[next].log.clone();
-        wait_for("the observer of the next leader", LIMIT, || async {
+        wait_for("the observer of the next leader", TIMEOUT, || async {
             let text = std::fs::read_to_string(&log).expect("its log");
             let observes = text.contains("observing a formation");
             if observes { Ok(()) } else { Err("it doesn't observe yet") }
@@ -330,7 +331,7 @@ fn a_vault_outage_blocks_only_work_that_needs_a_new_key_and_not_failover() {
         .await;
 
         vault.thaw();
-        wait_for("the provider to be used again", LIMIT, || async {
+        wait_for("the provider to be used again", TIMEOUT, || async {
             match create_formation(&cluster.api(next), "back").await {
                 (201, _) => Ok(()),
                 other => Err(format!("{other:?}")),

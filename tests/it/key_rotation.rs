@@ -13,13 +13,16 @@ use crate::support::cluster::{ADMIN_TOKEN, Cluster, KEK, command};
 use crate::support::key_servers;
 use crate::support::{self, wait_for};
 
-const LIMIT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 const NEW_KEK: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 /// Number of formations whose genesis is rewrapped.
 const FORMATIONS: usize = 60;
 
 /// Performs a rolling restart, applying `change` to each node.
-async fn roll(cluster: &mut Cluster, change: impl Fn(&mut support::cluster::NodeProcess)) {
+async fn rolling_restart(
+    cluster: &mut Cluster,
+    change: impl Fn(&mut support::cluster::NodeProcess),
+) {
     for position in 0..cluster.nodes.len() {
         let node = &mut cluster.nodes[position];
         node.stop();
@@ -62,11 +65,11 @@ impl Readers {
                     let path =
                         format!("/orgs/acme/formations/f{}/credentials", number % FORMATIONS);
                     match api.get(&path).await {
-                        Ok(answer) if answer.status == 200 => {
+                        Ok(response) if response.status == 200 => {
                             opened.fetch_add(1, Ordering::Relaxed);
                         }
-                        Ok(answer) if matches!(answer.status, 503 | 504) => {}
-                        Ok(answer) => panic!("{path}: {answer:?}"),
+                        Ok(response) if matches!(response.status, 503 | 504) => {}
+                        Ok(response) => panic!("{path}: {response:?}"),
                         Err(_) => tokio::time::sleep(support::POLL_INTERVAL).await,
                     }
                 }
@@ -85,7 +88,7 @@ impl Readers {
     }
 }
 
-async fn all_open(api: &Api) {
+async fn assert_all_readable(api: &Api) {
     for number in 0..FORMATIONS {
         api.read(&format!("/orgs/acme/formations/f{number}/credentials")).await;
     }
@@ -97,7 +100,7 @@ async fn rewrap(api: &Api) -> Result<Value, String> {
 
 #[test]
 fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_readable() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         let any = cluster.any();
@@ -122,10 +125,10 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         cluster.nodes[0].start();
         cluster.wait_ready().await;
         let first = cluster.nodes[0].url();
-        let said = run(&first, &["keys", "rotate"]).failed(4);
-        assert!(said.contains("node-2") && said.contains("node-3"), "{said}");
-        roll(&mut cluster, both).await;
-        wait_for("all nodes to report both keys", LIMIT, || async {
+        let stderr = run(&first, &["keys", "rotate"]).failed(4);
+        assert!(stderr.contains("node-2") && stderr.contains("node-3"), "{stderr}");
+        rolling_restart(&mut cluster, both).await;
+        wait_for("all nodes to report both keys", TIMEOUT, || async {
             let keys = any.get_json("/cluster/keys").await?;
             let nodes = keys["nodes"].as_array().cloned().unwrap_or_default();
             let ready = nodes.iter().all(|node| node["keys"].as_array().map(Vec::len) == Some(2));
@@ -143,7 +146,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         cluster.nodes[early].stop();
         cluster.nodes[early].unset("PEAT_KEK_PREVIOUS");
         cluster.nodes[early].start();
-        let ended = cluster.nodes[early].wait_exit(LIMIT).await;
+        let ended = cluster.nodes[early].wait_exit(TIMEOUT).await;
         let log = cluster.nodes[early].log_tail();
         assert!(ended.code() == Some(78) && log.contains("decrypt the genesis of f"), "{log}");
         both(&mut cluster.nodes[early]);
@@ -151,14 +154,14 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         cluster.wait_ready().await;
 
         let readers = Readers::start(&cluster);
-        wait_for("some secrets to be rewrapped", LIMIT, || async {
+        wait_for("some secrets to be rewrapped", TIMEOUT, || async {
             let moved = rewrap(&any).await?["rewrapped"].as_u64();
             if moved > Some(0) { Ok(()) } else { Err(format!("{moved:?}")) }
         })
         .await;
         let leader = cluster.leader().await;
         cluster.nodes[leader].kill();
-        let after = wait_for("the next leader to resume", LIMIT, || async {
+        let after = wait_for("the next leader to resume", TIMEOUT, || async {
             let left = Api::new(vec![cluster.nodes[(leader + 1) % 3].url()]);
             let now = rewrap(&left).await?;
             let done = now["rewrapped"].as_u64() == Some(FORMATIONS as u64);
@@ -170,7 +173,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         // A formation created at this point is encrypted with the new key.
         any.create("/orgs", &json!({ "org_id": "late", "display_name": "Late" })).await;
         any.create("/orgs/late/formations", &json!({ "app_id": "late" })).await;
-        let finished = wait_for("the rewrap to finish", LIMIT, || async {
+        let finished = wait_for("the rewrap to finish", TIMEOUT, || async {
             let now = rewrap(&any).await?;
             if now["state"] == "finished" { Ok(now) } else { Err(now.to_string()) }
         })
@@ -183,13 +186,13 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
         assert_eq!(in_use, json!({ sealing.as_str().expect("a name"): FORMATIONS + 1 }));
 
         // Nothing needs the old key any more, and a node with only the old key refuses to start.
-        roll(&mut cluster, |node| node.unset("PEAT_KEK_PREVIOUS")).await;
-        all_open(&cluster.any()).await;
+        rolling_restart(&mut cluster, |node| node.unset("PEAT_KEK_PREVIOUS")).await;
+        assert_all_readable(&cluster.any()).await;
         cluster.wait_equal().await;
         cluster.nodes[0].stop();
         cluster.nodes[0].set("PEAT_KEK", KEK);
         cluster.nodes[0].start();
-        let ended = cluster.nodes[0].wait_exit(LIMIT).await;
+        let ended = cluster.nodes[0].wait_exit(TIMEOUT).await;
         assert_eq!(ended.code(), Some(78), "{}", cluster.nodes[0].log_tail());
     });
 }
@@ -197,7 +200,7 @@ fn all_secrets_move_to_another_key_although_the_leader_is_killed_and_all_stay_re
 /// One node migrates through the providers, with a restart and `migrate-keys` for each.
 #[test]
 fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let what = "moving secrets between providers";
         let Some(vault) = key_servers::Vault::start(what).await else { return };
@@ -254,7 +257,7 @@ fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
                 "before the move to {expected}"
             );
             let url = cluster.nodes[0].url();
-            wait_for("the node's report", LIMIT, || async {
+            wait_for("the node's report", TIMEOUT, || async {
                 let keys = api.get_json("/cluster/keys").await?;
                 let known = keys["nodes"][0]["keys"][0] == keys["configured"];
                 if known { Ok(()) } else { Err(keys.to_string()) }

@@ -2,7 +2,7 @@
 //!
 //! There is one file per behavior. `cargo-nextest` runs tests concurrently, each in its own process, so a test
 //! must reserve every port that its servers bind. Under `cargo test`, heavy scenarios are serialized by
-//! [`support::alone`]. `docs/testing.md` lists which servers are real.
+//! [`support::exclusive`]. `docs/testing.md` lists which servers are real.
 
 #![expect(unreachable_pub, reason = "`pub` marks the support items that scenarios use")]
 #![expect(clippy::print_stdout, reason = "seeds and progress belong in the test output")]
@@ -25,11 +25,11 @@ mod client;
 mod compat;
 mod completeness;
 mod content_fidelity;
+mod crash_delivery;
 mod delivery;
 mod dev_command;
 mod durability;
 mod enrollment;
-mod fire;
 mod house;
 #[cfg(feature = "vault")]
 mod key_providers;

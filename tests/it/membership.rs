@@ -13,19 +13,19 @@ use crate::support::load::Load;
 use crate::support::{self, wait_for};
 
 /// Timeout for a membership change, sized for a busy machine.
-const CHANGE_LIMIT: Duration = Duration::from_secs(60);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until a responding node reports a leader and exactly `count` members, all reachable voters.
 async fn wait_voters(api: &support::api::Api, count: usize) -> Value {
-    wait_for(&format!("{count} voters"), CHANGE_LIMIT, || async {
+    wait_for(&format!("{count} voters"), CHANGE_TIMEOUT, || async {
         let cluster = api.get_json("/cluster").await?;
         let nodes = cluster["nodes"].as_array().cloned().unwrap_or_default();
         let well = nodes.iter().filter(|node| node["voter"] == true && node["reachable"] == true);
-        let as_wanted = well.count() == count
+        let is_settled = well.count() == count
             && nodes.len() == count
             && cluster["joint"] == false
             && cluster["leader"].is_string();
-        if as_wanted { Ok(cluster) } else { Err(cluster.to_string()) }
+        if is_settled { Ok(cluster) } else { Err(cluster.to_string()) }
     })
     .await
 }
@@ -38,46 +38,46 @@ fn id_of(cluster: &Value, url: &str) -> String {
 
 #[test]
 fn three_grow_to_five_and_shrink_again_under_load_and_nothing_acknowledged_is_lost() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(5);
         cluster.set("PEAT_PROMOTE_AFTER_MS", "1000");
         let peers: Vec<_> =
             cluster.nodes.iter().map(|node| format!("127.0.0.1:{}", node.peer_port)).collect();
-        for (place, node) in cluster.nodes.iter_mut().enumerate() {
+        for (index, node) in cluster.nodes.iter_mut().enumerate() {
             node.unset("PEAT_INITIAL_PEERS");
-            if place < 3 {
+            if index < 3 {
                 node.set("PEAT_INITIAL_PEERS", &peers[..3].join(","));
                 node.start();
             } else {
                 node.set("PEAT_JOIN", &peers[..3].join(","));
             }
         }
-        let stays = cluster.api(0);
-        wait_voters(&stays, 3).await;
-        let load = Load::start(&stays, 4).await;
-        for place in 3..5 {
-            cluster.nodes[place].start();
-            wait_voters(&stays, place + 1).await;
+        let survivor = cluster.api(0);
+        wait_voters(&survivor, 3).await;
+        let load = Load::start(&survivor, 4).await;
+        for index in 3..5 {
+            cluster.nodes[index].start();
+            wait_voters(&survivor, index + 1).await;
         }
-        let five = wait_voters(&stays, 5).await;
-        for (left, place) in [(4, 1), (3, 2)] {
-            let node = id_of(&five, &cluster.nodes[place].url());
-            stays.remove_member(&node).await;
-            let status = cluster.nodes[place].wait_exit(CHANGE_LIMIT).await;
-            assert_eq!(status.code(), Some(0), "{}", cluster.nodes[place].log_tail());
-            wait_voters(&stays, left).await;
-            cluster.nodes[place].start();
-            let again = cluster.nodes[place].wait_exit(CHANGE_LIMIT).await;
-            assert_eq!(again.code(), Some(78), "{}", cluster.nodes[place].log_tail());
+        let five = wait_voters(&survivor, 5).await;
+        for (left, index) in [(4, 1), (3, 2)] {
+            let node = id_of(&five, &cluster.nodes[index].url());
+            survivor.remove_member(&node).await;
+            let status = cluster.nodes[index].wait_exit(CHANGE_TIMEOUT).await;
+            assert_eq!(status.code(), Some(0), "{}", cluster.nodes[index].log_tail());
+            wait_voters(&survivor, left).await;
+            cluster.nodes[index].start();
+            let again = cluster.nodes[index].wait_exit(CHANGE_TIMEOUT).await;
+            assert_eq!(again.code(), Some(78), "{}", cluster.nodes[index].log_tail());
         }
         let before = load.acknowledged();
-        wait_for("writes to continue", CHANGE_LIMIT, || async {
+        wait_for("writes to continue", CHANGE_TIMEOUT, || async {
             if load.acknowledged() > before { Ok(()) } else { Err(before) }
         })
         .await;
-        for place in [0, 3, 4] {
-            load.check(&cluster.api(place)).await;
+        for index in [0, 3, 4] {
+            load.check(&cluster.api(index)).await;
         }
         println!("{} writes acknowledged", load.stop().await);
     });
@@ -85,14 +85,14 @@ fn three_grow_to_five_and_shrink_again_under_load_and_nothing_acknowledged_is_lo
 
 #[test]
 fn restored_cluster_of_one_grows_by_joins_and_every_new_node_has_everything() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
         let (file, data) = (folder.path().join("a.snapshot"), folder.path().join("restored"));
         {
             let cluster = Cluster::start(1).await;
             let load = Load::start(&cluster.any(), 4).await;
-            wait_for("some writes", CHANGE_LIMIT, || async {
+            wait_for("some writes", CHANGE_TIMEOUT, || async {
                 if load.acknowledged() > 50 { Ok(()) } else { Err("not yet") }
             })
             .await;
@@ -101,24 +101,24 @@ fn restored_cluster_of_one_grows_by_joins_and_every_new_node_has_everything() {
             assert_eq!(saved.code, 0, "{saved:?}");
             load.stop().await;
         }
-        let made =
+        let created =
             cli::run(&["snapshot", "restore", cli::text(&file), "--data-dir", cli::text(&data)]);
-        assert_eq!(made.code, 0, "{made:?}");
+        assert_eq!(created.code, 0, "{created:?}");
 
         let mut cluster = Cluster::prepare(3);
         cluster.set("PEAT_PROMOTE_AFTER_MS", "1000");
         let first = format!("127.0.0.1:{}", cluster.nodes[0].peer_port);
-        cluster.nodes[0].place(data);
+        cluster.nodes[0].set_data_dir(data);
         for node in &mut cluster.nodes {
             node.unset("PEAT_INITIAL_PEERS");
         }
         cluster.nodes[0].start();
         let restored = cluster.api(0);
         let before = restored.read("/orgs").await;
-        for place in [1, 2] {
-            cluster.nodes[place].set("PEAT_JOIN", &first);
-            cluster.nodes[place].start();
-            wait_voters(&restored, place + 1).await;
+        for index in [1, 2] {
+            cluster.nodes[index].set("PEAT_JOIN", &first);
+            cluster.nodes[index].start();
+            wait_voters(&restored, index + 1).await;
         }
         cluster.wait_equal().await;
         // The new nodes form a quorum without the restored node.
@@ -131,9 +131,9 @@ fn restored_cluster_of_one_grows_by_joins_and_every_new_node_has_everything() {
 
 #[test]
 fn membership_change_with_a_stale_etag_gets_412_and_changes_nothing() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let cluster = Cluster::start_calm(3).await;
+        let cluster = Cluster::start_relaxed(3).await;
         let any = cluster.api(0);
         let before = wait_voters(&any, 3).await;
         let tag = any.get("/cluster").await.expect("a response").header("etag").map(str::to_owned);
@@ -141,12 +141,16 @@ fn membership_change_with_a_stale_etag_gets_412_and_changes_nothing() {
         let node = id_of(&before, &cluster.nodes[2].url());
         let path = format!("/cluster/members/{node}");
         let stale = [("if-match", "\"1\"")];
-        let answer = any.send(Method::DELETE, &path, None, &stale).await.expect("a response");
-        assert_eq!((answer.status, &answer.json()["code"]), (412, &json!("precondition_failed")));
+        let response = any.send(Method::DELETE, &path, None, &stale).await.expect("a response");
+        assert_eq!(
+            (response.status, &response.json()["code"]),
+            (412, &json!("precondition_failed"))
+        );
         assert_eq!(wait_voters(&any, 3).await["membership"], before["membership"]);
         let forced = json!({ "force": true });
-        let answer = any.send(Method::DELETE, &path, Some(&forced), &[]).await.expect("a response");
-        assert_eq!((answer.status, &answer.json()["code"]), (400, &json!("invalid_reason")));
+        let response =
+            any.send(Method::DELETE, &path, Some(&forced), &[]).await.expect("a response");
+        assert_eq!((response.status, &response.json()["code"]), (400, &json!("invalid_reason")));
     });
 }
 
@@ -184,7 +188,7 @@ fn run_page(page: &str) {
 /// Runs a page's commands with these environment variables, in a directory that contains the page's
 /// prerequisites.
 pub fn run_page_in(page: &str, directory: &Path, environment: &[(&str, &str)]) {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     let path = support::root().join("docs/operations").join(page);
     let text = std::fs::read_to_string(path).expect("the page");
     let commands = commands_of(&text);
@@ -248,9 +252,9 @@ fn commands_of(page: &str) -> String {
 
 #[test]
 fn cluster_commands_accept_node_names_and_exit_with_specific_codes() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let cluster = Cluster::start_calm(3).await;
+        let cluster = Cluster::start_relaxed(3).await;
         wait_voters(&cluster.any(), 3).await;
         let url = cluster.nodes[0].url();
         let run = |arguments: &[&str]| {

@@ -20,9 +20,9 @@ use crate::support::cluster::{Cluster, command};
 use crate::support::{self, now_ms, ports, wait_for};
 
 /// In-flight changes may still be stored for this many milliseconds after a revocation.
-const CUT_OFF_WITHIN_MS: u64 = 1_000;
+const REVOCATION_DELAY_MS_MAX: u64 = 1_000;
 /// Timeout for a device to join the mesh, including a leader change.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A `mesh-node` process, which is killed when this value is dropped.
 struct Device {
@@ -71,7 +71,7 @@ fn spawn(mut command: Command) -> Child {
 }
 
 /// Waits until one of the device's writes reaches a peer that requires one of these certificates.
-async fn is_let_in(
+async fn wait_admitted(
     device: &str,
     certified: CertificateBundle,
     secret: Zeroizing<[u8; 32]>,
@@ -80,9 +80,9 @@ async fn is_let_in(
     let mut config = NodeConfig::new("strict", "field", secret);
     (config.bind, config.certified) = (at, Some(Arc::new(certified)));
     let strict = MeshNode::start(config).await.expect("a device starts");
-    wait_for("a document of the device in the mesh", PATIENCE, || async {
-        let is_there = strict.documents().keys().any(|key| key.contains(device));
-        if is_there { Ok(()) } else { Err(strict.status().to_string()) }
+    wait_for("a document of the device in the mesh", TIMEOUT, || async {
+        let is_present = strict.documents().keys().any(|key| key.contains(device));
+        if is_present { Ok(()) } else { Err(strict.status().to_string()) }
     })
     .await;
     strict.stop().await;
@@ -91,7 +91,7 @@ async fn is_let_in(
 /// Waits until the gateway has a write from this device that is later than `after` (Unix ms).
 async fn has_synced(api: &Api, device: &str, after: u64) {
     let path = "/orgs/acme/formations/field/documents?limit=1000";
-    wait_for("a document of the device", PATIENCE, || async {
+    wait_for("a document of the device", TIMEOUT, || async {
         let documents = api.get_json(path).await?;
         let is_wanted = |document: &Value| {
             document["doc_id"].as_str().is_some_and(|id| id.contains(device))
@@ -105,7 +105,7 @@ async fn has_synced(api: &Api, device: &str, after: u64) {
 
 #[test]
 fn a_device_enrolls_over_the_mesh_with_a_token_and_syncs_with_any_leader() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         let api = cluster.any();
@@ -147,7 +147,7 @@ fn a_device_enrolls_over_the_mesh_with_a_token_and_syncs_with_any_leader() {
         assert_eq!(trusted.claims().permissions, Permissions::default());
         let secret = std::fs::read(directory.path().join("unit-1/formation.secret"));
         let secret = Zeroizing::new(secret.expect("kept").try_into().expect("32 bytes"));
-        is_let_in("unit-1", bundle, secret, strict).await;
+        wait_admitted("unit-1", bundle, secret, strict).await;
 
         let leader = cluster.leader().await;
         cluster.nodes[leader].kill();
@@ -156,7 +156,7 @@ fn a_device_enrolls_over_the_mesh_with_a_token_and_syncs_with_any_leader() {
 
         // The token is used up, so a third device is rejected and exits with an error.
         let mut third = start("unit-3");
-        let ended = wait_for("the rejection", PATIENCE, || {
+        let ended = wait_for("the rejection", TIMEOUT, || {
             let ended = third.process.try_wait().expect("its status").ok_or("still running");
             async move { ended }
         });
@@ -173,7 +173,7 @@ fn a_device_enrolls_over_the_mesh_with_a_token_and_syncs_with_any_leader() {
 }
 
 /// Returns when the gateway last accepted a write from this device, in Unix ms.
-async fn last_taken(api: &Api, device: &str) -> u64 {
+async fn last_accepted_ms(api: &Api, device: &str) -> u64 {
     let documents = api.read("/orgs/acme/formations/field/documents?limit=1000").await;
     let documents = documents.as_array().expect("a list").iter();
     let of_device = documents
@@ -183,7 +183,7 @@ async fn last_taken(api: &Api, device: &str) -> u64 {
 
 #[test]
 fn a_revoked_device_is_cut_off_under_any_leader_and_uncertified_devices_need_a_setting() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         let api = cluster.any();
@@ -227,13 +227,13 @@ fn a_revoked_device_is_cut_off_under_any_leader_and_uncertified_devices_need_a_s
         has_synced(&api, "lost", 0).await;
 
         // The formation now has certificates. The existing device stays, but a new uncertified one is rejected.
-        has_synced(&api, "older", now_ms() + 2 * CUT_OFF_WITHIN_MS).await;
+        has_synced(&api, "older", now_ms() + 2 * REVOCATION_DELAY_MS_MAX).await;
         let newer = uncertified("newer");
-        wait_for("the rejection of the new node", PATIENCE, || async {
+        wait_for("the rejection of the new node", TIMEOUT, || async {
             let leader = cluster.leader().await;
             let health = cluster.api(leader).read("/health").await;
-            let told = health["problems"].to_string().contains("--mesh-access secret");
-            if told { Ok(()) } else { Err(health.to_string()) }
+            let is_reported = health["problems"].to_string().contains("--mesh-access secret");
+            if is_reported { Ok(()) } else { Err(health.to_string()) }
         })
         .await;
         let changed = json!({"enrollment": {"mesh_access": "secret"}});
@@ -248,9 +248,9 @@ fn a_revoked_device_is_cut_off_under_any_leader_and_uncertified_devices_need_a_s
         let revoked = now_ms();
         for is_new_leader in [false, true] {
             // Once later changes from the existing device arrive, any from the revoked device would have too.
-            has_synced(&api, "older", now_ms() + 2 * CUT_OFF_WITHIN_MS).await;
-            let last = last_taken(&api, "lost").await;
-            assert!(last <= revoked + CUT_OFF_WITHIN_MS, "{} ms later", last - revoked);
+            has_synced(&api, "older", now_ms() + 2 * REVOCATION_DELAY_MS_MAX).await;
+            let last = last_accepted_ms(&api, "lost").await;
+            assert!(last <= revoked + REVOCATION_DELAY_MS_MAX, "{} ms later", last - revoked);
             if !is_new_leader {
                 let leader = cluster.leader().await;
                 cluster.nodes[leader].kill();

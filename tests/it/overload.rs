@@ -17,7 +17,7 @@ use crate::support::{self, wait_for};
 #[derive(Default)]
 struct Outcomes {
     accepted: Vec<Duration>,
-    refused: u64,
+    rejected: u64,
     without_retry_after: u64,
     other: Vec<String>,
 }
@@ -25,7 +25,7 @@ struct Outcomes {
 impl Outcomes {
     fn add(&mut self, other: Outcomes) {
         self.accepted.extend(other.accepted);
-        self.refused += other.refused;
+        self.rejected += other.rejected;
         self.without_retry_after += other.without_retry_after;
         self.other.extend(other.other);
     }
@@ -45,13 +45,13 @@ async fn write(api: Api, org: &'static str, running: Arc<AtomicBool>) -> Outcome
         let body = json!({ "display_name": number.to_string() });
         let began = Instant::now();
         match api.send(Method::PATCH, &path, Some(&body), &[]).await {
-            Ok(answer) if answer.status == 200 => outcomes.accepted.push(began.elapsed()),
-            Ok(answer) if answer.status == 429 => {
-                outcomes.refused += 1;
-                outcomes.without_retry_after += u64::from(answer.header("retry-after").is_none());
+            Ok(response) if response.status == 200 => outcomes.accepted.push(began.elapsed()),
+            Ok(response) if response.status == 429 => {
+                outcomes.rejected += 1;
+                outcomes.without_retry_after += u64::from(response.header("retry-after").is_none());
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
-            Ok(answer) => outcomes.other.push(format!("{} {}", answer.status, answer.body)),
+            Ok(response) => outcomes.other.push(format!("{} {}", response.status, response.body)),
             Err(error) => outcomes.other.push(error),
         }
     }
@@ -76,7 +76,7 @@ async fn writers(
 
 #[test]
 fn a_flooding_organization_is_throttled_while_another_is_served() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
         cluster.set("PEAT_WRITES_IN_FLIGHT_MAX", "16");
@@ -101,21 +101,21 @@ fn a_flooding_organization_is_throttled_while_another_is_served() {
             );
             (flood, quiet)
         };
-        let (_, mut alone) = run(0, Duration::from_secs(3)).await;
+        let (_, mut baseline) = run(0, Duration::from_secs(3)).await;
         let (mut flood, mut quiet) = run(200, Duration::from_secs(8)).await;
         println!(
             "quiet alone: {} at a median of {:?}; during the flood: {} at {:?}; flood: {} at {:?}, {} rejected",
-            alone.accepted.len(),
-            alone.median(),
+            baseline.accepted.len(),
+            baseline.median(),
             quiet.accepted.len(),
             quiet.median(),
             flood.accepted.len(),
             flood.median(),
-            flood.refused,
+            flood.rejected,
         );
-        assert!(quiet.refused == 0 && quiet.other.is_empty(), "{:?}", quiet.other);
+        assert!(quiet.rejected == 0 && quiet.other.is_empty(), "{:?}", quiet.other);
         assert!(flood.other.is_empty(), "{:?}", flood.other);
-        assert!(flood.refused > 0, "200 writers exceed 12 permits plus 100 queue slots");
+        assert!(flood.rejected > 0, "200 writers exceed 12 permits plus 100 queue slots");
         assert_eq!(flood.without_retry_after, 0);
         assert!(!flood.accepted.is_empty(), "the flood gets the remaining capacity");
         // The flood's writes wait in their organization's queue, which the quiet organization bypasses.
@@ -143,15 +143,15 @@ const GROWTH_KIB_MAX: u64 = 200 << 10;
 
 #[test]
 fn a_frozen_follower_slows_neither_the_others_nor_fills_the_leaders_memory() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         let leader = cluster.leader().await;
         let frozen = (leader + 1) % 3;
         let others: Vec<_> =
-            (0..3).filter(|place| *place != frozen).map(|place| cluster.nodes[place].url()).collect();
+            (0..3).filter(|index| *index != frozen).map(|index| cluster.nodes[index].url()).collect();
         let steady = SteadyLoad::start(&others, 16).await;
-        steady.go_on(500).await;
+        steady.wait_progress(500).await;
         let rate = async |seconds: u64| {
             let before = steady.acknowledged();
             tokio::time::sleep(Duration::from_secs(seconds)).await;
@@ -175,8 +175,8 @@ fn a_frozen_follower_slows_neither_the_others_nor_fills_the_leaders_memory() {
         cluster.nodes[frozen].thaw();
         steady.finish(&cluster.any()).await;
         wait_for("the frozen node", Duration::from_secs(60), || async {
-            let answer = cluster.api(frozen).get("/readyz").await?;
-            if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = cluster.api(frozen).get("/readyz").await?;
+            if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
         })
         .await;
         cluster.wait_equal().await;

@@ -29,9 +29,9 @@ struct Fixture {
 }
 
 fn with_gateway(test: impl AsyncFnOnce(Fixture)) {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let cluster = Cluster::start_calm(1).await;
+        let cluster = Cluster::start_relaxed(1).await;
         cluster.any().create("/orgs", &json!({"org_id": "acme", "display_name": "Acme"})).await;
         test(Fixture { cluster }).await;
     });

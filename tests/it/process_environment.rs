@@ -16,7 +16,7 @@ use crate::support::cli::{finish, run, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
 use crate::support::{self, ports, wait_for};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A single-node cluster that the test starts directly.
 struct Node {
@@ -36,16 +36,16 @@ impl Node {
     }
 
     async fn wait_ready(&self) {
-        wait_for("a ready node", LIMIT, || async {
-            let answer = self.api.get("/readyz").await?;
-            if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        wait_for("a ready node", TIMEOUT, || async {
+            let response = self.api.get("/readyz").await?;
+            if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
         })
         .await;
     }
 
     async fn stop(mut self) -> Option<i32> {
         kill_process(Pid::from_child(&self.process), Signal::TERM).expect("it runs");
-        wait_end(&mut self.process, LIMIT).await
+        wait_exit(&mut self.process, TIMEOUT).await
     }
 }
 
@@ -57,7 +57,7 @@ impl Drop for Node {
 }
 
 /// Waits for a process to exit, and returns its exit code.
-async fn wait_end(process: &mut Child, limit: Duration) -> Option<i32> {
+async fn wait_exit(process: &mut Child, limit: Duration) -> Option<i32> {
     let process = std::cell::RefCell::new(process);
     wait_for("the process to exit", limit, || async {
         let status = process.borrow_mut().try_wait().map_err(|error| error.to_string())?;
@@ -69,7 +69,7 @@ async fn wait_end(process: &mut Child, limit: Duration) -> Option<i32> {
 
 #[test]
 fn an_unwritable_log_loses_only_log_lines() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
         let full = std::fs::File::options().write(true).open("/dev/full").expect("a full disk");
@@ -93,7 +93,7 @@ fn an_unwritable_log_loses_only_log_lines() {
 
 #[test]
 fn a_node_raises_its_open_file_limit_and_restricts_a_group_readable_key() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
         let node = &mut cluster.nodes[0];
@@ -101,7 +101,7 @@ fn a_node_raises_its_open_file_limit_and_restricts_a_group_readable_key() {
             node.unset(name);
         }
         let limited = ["sh", "-c", "ulimit -Sn 400 && exec \"$0\" \"$@\""];
-        node.through = limited.map(str::to_owned).to_vec();
+        node.wrapper = limited.map(str::to_owned).to_vec();
         cluster.start_all();
         cluster.wait_ready().await;
         let pid = cluster.nodes[0].pid().expect("it runs");
@@ -123,14 +123,14 @@ fn a_node_raises_its_open_file_limit_and_restricts_a_group_readable_key() {
 
 #[test]
 fn the_command_line_bypasses_proxies_for_loopback_and_exits_when_its_reader_does() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
         cluster.any().create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
         let url = cluster.nodes[0].url();
         let proxy = TcpListener::bind("127.0.0.1:0").expect("a port");
         proxy.set_nonblocking(true).expect("a socket");
-        let ask = |arguments: &[&str]| {
+        let run_command = |arguments: &[&str]| {
             let mut command = command();
             command.args(arguments).args(["--url", &url]).env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN);
             for name in ["http_proxy", "HTTP_PROXY", "all_proxy"] {
@@ -139,21 +139,21 @@ fn the_command_line_bypasses_proxies_for_loopback_and_exits_when_its_reader_does
             }
             command
         };
-        assert_eq!(finish(ask(&["org", "list"])).code, 0);
-        let nobody = proxy.accept().map(drop).unwrap_err();
-        assert_eq!(nobody.kind(), ErrorKind::WouldBlock, "the proxy was contacted");
+        assert_eq!(finish(run_command(&["org", "list"])).code, 0);
+        let accept_error = proxy.accept().map(drop).unwrap_err();
+        assert_eq!(accept_error.kind(), ErrorKind::WouldBlock, "the proxy was contacted");
 
         // The command never writes anything, so it must detect the closed pipe without a write.
-        let mut tail = ask(&["journal", "tail", "--org", "acme", "--follow"]);
+        let mut tail = run_command(&["journal", "tail", "--org", "acme", "--follow"]);
         let mut tail = tail.stdout(Stdio::piped()).spawn().expect("it starts");
         drop(tail.stdout.take());
-        assert_eq!(wait_end(&mut tail, LIMIT).await, Some(0));
+        assert_eq!(wait_exit(&mut tail, TIMEOUT).await, Some(0));
     });
 }
 
 #[test]
 fn a_snapshot_is_saved_to_a_pipe_or_an_owner_only_file_and_is_audited() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let folder = tempfile::tempdir().expect("a folder");
         let (file, copy) = (folder.path().join("a.snapshot"), folder.path().join("copy"));
@@ -163,14 +163,14 @@ fn a_snapshot_is_saved_to_a_pipe_or_an_owner_only_file_and_is_audited() {
         let mode = std::fs::metadata(&file).expect("the file").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
 
-        for place in [&["-"][..], &["/dev/stdout"], &["/dev/stdout", "--overwrite"]] {
+        for target in [&["-"][..], &["/dev/stdout"], &["/dev/stdout", "--overwrite"]] {
             let mut command = command();
-            command.args(["snapshot", "save"]).args(place).args(["--url", &url]);
+            command.args(["snapshot", "save"]).args(target).args(["--url", &url]);
             let saved = command.env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN).output().expect("it runs");
-            assert!(saved.status.success(), "{place:?}: {saved:?}");
+            assert!(saved.status.success(), "{target:?}: {saved:?}");
             std::fs::write(&copy, &saved.stdout).expect("a copy");
             let inspected = run(&["snapshot", "inspect", text(&copy), "-o", "json"]).json();
-            assert!(inspected["rows"].as_u64() > Some(0), "{place:?}");
+            assert!(inspected["rows"].as_u64() > Some(0), "{target:?}");
         }
         assert!(std::fs::symlink_metadata("/dev/stdout").expect("it is there").is_symlink());
 
@@ -190,8 +190,8 @@ fn a_configuration_is_valid_only_if_startup_could_read_its_certificates() {
         command.args(["config", "check"]).env("PEAT_TLS_CERT", cert).env("PEAT_TLS_KEY", key);
         finish(command)
     };
-    let refused = check(&name("none"), &name("none")).failed(78);
-    assert!(refused.contains("none"), "{refused}");
+    let stderr = check(&name("none"), &name("none")).failed(78);
+    assert!(stderr.contains("none"), "{stderr}");
 
     let authority = support::certificates::TestCa::new("test");
     for pair in ["one", "two"] {
@@ -201,8 +201,8 @@ fn a_configuration_is_valid_only_if_startup_could_read_its_certificates() {
     let cert = |pair: &str| name(pair).join(support::certificates::CERT);
     let key = |pair: &str| name(pair).join(support::certificates::KEY);
     assert_eq!(check(&cert("one"), &key("one")).code, 0);
-    let refused = check(&cert("one"), &key("two")).failed(78);
-    assert!(refused.contains("doesn't match any certificate"), "{refused}");
+    let stderr = check(&cert("one"), &key("two")).failed(78);
+    assert!(stderr.contains("doesn't match any certificate"), "{stderr}");
 }
 
 /// Renames an organization over a persistent connection, and returns the status line.
@@ -227,12 +227,12 @@ fn rename(connection: &mut BufReader<TcpStream>, name: &str) -> String {
 
 /// With a low open file limit, idle clients don't use up the file descriptors that storage needs.
 #[test]
-fn idle_clients_leave_storage_its_files() {
-    let _alone = support::alone();
+fn idle_clients_do_not_exhaust_the_file_descriptors_that_storage_needs() {
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
         let limited = ["sh", "-c", "ulimit -n 1024 && exec \"$0\" \"$@\""];
-        cluster.nodes[0].through = limited.map(str::to_owned).to_vec();
+        cluster.nodes[0].wrapper = limited.map(str::to_owned).to_vec();
         cluster.set("PEAT_SNAPSHOT_ENTRIES", "100");
         cluster.start_all();
         cluster.wait_ready().await;
@@ -253,6 +253,6 @@ fn idle_clients_leave_storage_its_files() {
             let status = rename(&mut writer, &format!("Acme {number}"));
             assert!(status.contains("200"), "write {number}: {status}");
         }
-        assert!(!cluster.nodes[0].has_ended(), "{}", cluster.nodes[0].log_tail());
+        assert!(!cluster.nodes[0].has_exited(), "{}", cluster.nodes[0].log_tail());
     });
 }

@@ -21,7 +21,7 @@ use crate::support::cluster::Cluster;
 use crate::support::{self, deliveries, ports, wait_for};
 
 /// Timeout for any step, including a leader change and the expiry of a dead connection.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// How long the device keeps a dead connection: long enough for the next leader to connect first. Released
 /// versions wait twice as long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -37,18 +37,18 @@ fn put(node: &MeshNode, key: &str) {
 
 /// Waits until the file sink contains an event for a document.
 async fn is_delivered(sinks: &Path, key: &str) {
-    wait_for(&format!("{key} in the sink"), PATIENCE, || async {
+    wait_for(&format!("{key} in the sink"), TIMEOUT, || async {
         let lines = deliveries::file_lines(sinks);
-        let is_there = lines.iter().any(|line| String::from_utf8_lossy(line).contains(key));
-        if is_there { Ok(()) } else { Err(format!("{} lines", lines.len())) }
+        let is_present = lines.iter().any(|line| String::from_utf8_lossy(line).contains(key));
+        if is_present { Ok(()) } else { Err(format!("{} lines", lines.len())) }
     })
     .await;
 }
 
 async fn credentials(cluster: &Cluster, formation: &str) -> Credentials {
     let path = format!("/orgs/acme/formations/{formation}/credentials");
-    let answer = cluster.any().read(&path).await;
-    let bytes = STANDARD.decode(answer["credentials"].as_str().expect("credentials"));
+    let response = cluster.any().read(&path).await;
+    let bytes = STANDARD.decode(response["credentials"].as_str().expect("credentials"));
     Credentials::decode(&bytes.expect("base64")).expect("credentials")
 }
 
@@ -60,7 +60,7 @@ async fn create_with_sink(cluster: &Cluster) {
 
 #[test]
 fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_syncing() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         create_with_sink(&cluster).await;
@@ -69,8 +69,8 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_synci
         cluster.any().create("/orgs/acme/formations", &formation).await;
         let secret = credentials(&cluster, "field").await.formation_secret().clone();
         let mut config = NodeConfig::new("unit", "field", secret);
-        let habits = PeatMesh { pushes: true, idle_timeout: IDLE_TIMEOUT, ..PeatMesh::default() };
-        (config.bind, config.habits) = (bind, Habits::PeatMesh(habits));
+        let profile = PeatMesh { pushes: true, idle_timeout: IDLE_TIMEOUT, ..PeatMesh::default() };
+        (config.bind, config.habits) = (bind, Habits::PeatMesh(profile));
         let unit = MeshNode::start(config).await.expect("a device starts");
         put(&unit, "reports:before");
         is_delivered(&cluster.sinks, "reports:before").await;
@@ -79,7 +79,7 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_synci
         cluster.nodes[leader].kill();
         put(&unit, "reports:meanwhile");
         is_delivered(&cluster.sinks, "reports:meanwhile").await;
-        wait_for("the node to forget both connections", PATIENCE, || async {
+        wait_for("the node to forget both connections", TIMEOUT, || async {
             if unit.status().links == 0 { Ok(()) } else { Err(unit.status().to_string()) }
         })
         .await;
@@ -93,7 +93,7 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_synci
 
 #[test]
 fn devices_find_their_formation_at_the_same_port_under_any_leader() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(3).await;
         create_with_sink(&cluster).await;
@@ -102,10 +102,10 @@ fn devices_find_their_formation_at_the_same_port_under_any_leader() {
             cluster.any().create("/orgs/acme/formations", &json!({ "app_id": formation })).await;
             // Each node reports its own address, because nodes on one machine can't share a port.
             let mut sockets = Vec::new();
-            for (place, node) in cluster.nodes.iter().enumerate() {
+            for (index, node) in cluster.nodes.iter().enumerate() {
                 let mut address: SocketAddr = node.mesh_address().parse().expect("an address");
                 address.set_port(address.port() + slot as u16);
-                let shown = cluster.api(place);
+                let shown = cluster.api(index);
                 let path = format!("/orgs/acme/formations/{formation}");
                 let shown = shown.read(&path).await;
                 assert_eq!(shown["mesh_port"], address.port(), "{shown}");
@@ -127,9 +127,9 @@ fn devices_find_their_formation_at_the_same_port_under_any_leader() {
             }
             let leader = cluster.leader().await;
             let api = cluster.api(leader);
-            let handed = api.send(Method::POST, "/cluster/transfer", None, &[]).await;
-            let handed = handed.expect("a response");
-            assert!(handed.status < 300, "{handed:?}");
+            let transfer = api.send(Method::POST, "/cluster/transfer", None, &[]).await;
+            let transfer = transfer.expect("a response");
+            assert!(transfer.status < 300, "{transfer:?}");
         }
         for device in devices {
             device.stop().await;
@@ -139,7 +139,7 @@ fn devices_find_their_formation_at_the_same_port_under_any_leader() {
 
 #[test]
 fn device_that_requires_certificates_learns_the_gateway_s_from_another_device() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(1).await;
         create_with_sink(&cluster).await;
@@ -153,19 +153,19 @@ fn device_that_requires_certificates_learns_the_gateway_s_from_another_device() 
             let mut config = NodeConfig::new(name, "field", secret.clone());
             (config.bind, config.certified) = (bind, certified);
             // The port of a device that has just stopped may still be in use.
-            wait_for("a device to start", PATIENCE, || MeshNode::start(config.clone())).await
+            wait_for("a device to start", TIMEOUT, || MeshNode::start(config.clone())).await
         };
         let friend = start("friend", friend_at, None).await;
         let strict = start("strict", strict_at, Some(Arc::default())).await;
 
         let gateway = identity::endpoint_id(&secret[..], GATEWAY_NAME);
         let document = format!("certificates:{}", hex::encode(gateway.as_bytes()));
-        let told = wait_for("the gateway's certificate in the mesh", PATIENCE, || async {
+        let synced = wait_for("the gateway's certificate in the mesh", TIMEOUT, || async {
             friend.document(&document).ok_or_else(|| strict.status().to_string())
         })
         .await;
         strict.stop().await;
-        let encoded = STANDARD.decode(told.json["cert_data"].as_str().expect("a certificate"));
+        let encoded = STANDARD.decode(synced.json["cert_data"].as_str().expect("a certificate"));
         let certificate =
             MeshCertificate::decode(&encoded.expect("base64")).expect("a certificate");
         let mut bundle = CertificateBundle::new([certificate.issuer_key()]);

@@ -15,7 +15,7 @@ use crate::support::load::Load;
 use crate::support::{self, wait_for};
 
 /// Timeout for one step, sized for a busy machine.
-const LIMIT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// The object in which the leader records the cluster ID.
 const RECORD: &str = "configmaps/gw-cluster";
 
@@ -56,7 +56,7 @@ impl Set {
     async fn stop(&mut self, pods: Range<usize>) {
         self.cluster.nodes[pods.clone()].iter().for_each(|node| node.terminate());
         for node in &mut self.cluster.nodes[pods] {
-            assert!(node.wait_exit(LIMIT).await.success(), "{}", node.log_tail());
+            assert!(node.wait_exit(TIMEOUT).await.success(), "{}", node.log_tail());
         }
     }
 
@@ -65,11 +65,11 @@ impl Set {
         std::fs::remove_dir_all(&self.cluster.nodes[pod].data).expect("the volume is removed");
     }
 
-    async fn wait_says(&self, pod: usize, path: &str, expected: &str) {
+    async fn wait_contains(&self, pod: usize, path: &str, expected: &str) {
         let api = self.cluster.api(pod);
-        wait_for(expected, LIMIT, || async {
-            let answer = api.get(path).await?;
-            if answer.body.contains(expected) { Ok(()) } else { Err(answer.body) }
+        wait_for(expected, TIMEOUT, || async {
+            let response = api.get(path).await?;
+            if response.body.contains(expected) { Ok(()) } else { Err(response.body) }
         })
         .await;
     }
@@ -77,7 +77,7 @@ impl Set {
     /// Waits until the members are `count` reachable voters, and only the leader has the leader label.
     async fn wait_settled(&self, count: usize) -> Value {
         let api = self.cluster.api(0);
-        wait_for(&format!("{count} voters and one label"), LIMIT, || async {
+        wait_for(&format!("{count} voters and one label"), TIMEOUT, || async {
             let status = api.get_json("/cluster").await?;
             let is_settled = |node: &Value| {
                 let pod = self
@@ -100,14 +100,14 @@ impl Set {
 
 #[test]
 fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut set = Set::prepare().await;
         set.scale(3);
         set.start(0..2);
-        set.wait_says(0, "/readyz", "waiting for gw-2").await;
+        set.wait_contains(0, "/readyz", "waiting for gw-2").await;
         set.start(2..3);
-        let founded = set.wait_settled(3).await;
+        let bootstrapped = set.wait_settled(3).await;
         let mut load = Load::start(&set.cluster.api(0), 1).await;
 
         // The bootstrap node loses its volume while the API server rejects its token. The new node joins, but isn't
@@ -115,7 +115,7 @@ fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
         certificates::write(set.cluster.directory(), "token", "expired");
         set.lose_volume(0);
         set.start(0..1);
-        set.wait_says(0, "/readyz", "is not a voter yet").await;
+        set.wait_contains(0, "/readyz", "is not a voter yet").await;
         certificates::write(set.cluster.directory(), "token", TOKEN);
         set.wait_settled(3).await;
 
@@ -134,7 +134,7 @@ fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
         set.scale(3);
         set.start(1..3);
         let grown = set.wait_settled(3).await;
-        assert_eq!(grown["cluster_id"], founded["cluster_id"]);
+        assert_eq!(grown["cluster_id"], bootstrapped["cluster_id"]);
         assert!(set.cluster.nodes[1].data.join("removed/db").is_dir());
         load.stop_writing().await;
 
@@ -150,20 +150,21 @@ fn members_follow_the_stateful_set_and_nothing_acknowledged_is_lost() {
 
 #[test]
 fn pods_that_lost_every_volume_bootstrap_no_second_cluster_until_an_operator_allows_it() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut set = Set::prepare().await;
         set.scale(1);
         set.start(0..1);
         let first = set.wait_settled(1).await;
         certificates::write(set.cluster.directory(), "token", "expired");
-        set.wait_says(0, "/health", "could not get pods/gw-0").await;
-        set.wait_says(0, "/metrics", "peat_kubernetes_failing{duty=\"kubernetes_label\"} 1").await;
+        set.wait_contains(0, "/health", "could not get pods/gw-0").await;
+        set.wait_contains(0, "/metrics", "peat_kubernetes_failing{duty=\"kubernetes_label\"} 1")
+            .await;
         set.lose_volume(0);
         set.start(0..1);
-        set.wait_says(0, "/readyz", "returned 401").await;
+        set.wait_contains(0, "/readyz", "returned 401").await;
         certificates::write(set.cluster.directory(), "token", TOKEN);
-        set.wait_says(0, "/readyz", first["cluster_id"].as_str().expect("an id")).await;
+        set.wait_contains(0, "/readyz", first["cluster_id"].as_str().expect("an id")).await;
         set.kubernetes.put(RECORD, json!({}));
         assert_ne!(set.wait_settled(1).await["cluster_id"], first["cluster_id"]);
     });
@@ -171,37 +172,37 @@ fn pods_that_lost_every_volume_bootstrap_no_second_cluster_until_an_operator_all
 
 #[test]
 fn an_empty_pod_that_saw_the_last_member_reports_the_remedy_once_that_member_is_gone() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut set = Set::prepare().await;
         set.scale(3);
         set.start(0..3);
-        let founded = set.wait_settled(3).await;
+        let bootstrapped = set.wait_settled(3).await;
         set.lose_volume(0);
         set.lose_volume(2);
         set.start(0..1);
         // Pod 1 still responds, but can't add a member without a quorum.
-        set.wait_says(0, "/readyz", "this node is waiting for").await;
+        set.wait_contains(0, "/readyz", "this node is waiting for").await;
         set.lose_volume(1);
-        let cluster = founded["cluster_id"].as_str().expect("an id");
-        set.wait_says(0, "/readyz", &format!("a member of cluster {cluster}")).await;
+        let cluster = bootstrapped["cluster_id"].as_str().expect("an id");
+        set.wait_contains(0, "/readyz", &format!("a member of cluster {cluster}")).await;
     });
 }
 
 #[test]
 fn settings_that_conflict_with_a_stateful_set_are_rejected() {
     let line = "config check --stateful-set gw --expect 3 --trusted-proxy-names 127.0.0.0/8";
-    let said = cli::run(&line.split(' ').collect::<Vec<_>>()).failed(78);
+    let stderr = cli::run(&line.split(' ').collect::<Vec<_>>()).failed(78);
     for advice in
         ["set PEAT_DISCOVER", "set PEAT_KUBERNETES_URL", "unset PEAT_EXPECT", "not a host name"]
     {
-        assert!(said.contains(advice), "{said}");
+        assert!(stderr.contains(advice), "{stderr}");
     }
 }
 
 #[test]
 fn the_command_line_finds_the_node_of_its_container_by_the_nodes_own_variables() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
         let files = tempfile::tempdir().expect("a directory");
@@ -218,7 +219,7 @@ fn the_command_line_finds_the_node_of_its_container_by_the_nodes_own_variables()
         };
         run("ready", &own).failed(1);
         cluster.start_all();
-        wait_for("the health check", LIMIT, || async {
+        wait_for("the health check", TIMEOUT, || async {
             let ended = run("ready", &own);
             if ended.code == 0 { Ok(()) } else { Err(ended) }
         })
@@ -230,7 +231,7 @@ fn the_command_line_finds_the_node_of_its_container_by_the_nodes_own_variables()
 
 #[test]
 fn a_proxy_is_trusted_by_its_name_and_its_neighbor_is_not() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);
         cluster.set("PEAT_TRUSTED_PROXY_NAMES", "localhost");
@@ -238,10 +239,10 @@ fn a_proxy_is_trusted_by_its_name_and_its_neighbor_is_not() {
         cluster.wait_ready().await;
         for (proxy, status) in [([127, 0, 0, 1], 200), ([127, 0, 0, 2], 403)] {
             let api = Api::from_address(vec![cluster.nodes[0].url()], proxy.into());
-            wait_for("the response to a forwarded request", LIMIT, || async {
-                let answer =
+            wait_for("the response to a forwarded request", TIMEOUT, || async {
+                let response =
                     api.send(Method::GET, "/orgs", None, &[("x-forwarded-proto", "https")]).await?;
-                if answer.status == status { Ok(()) } else { Err(answer.body) }
+                if response.status == status { Ok(()) } else { Err(response.body) }
             })
             .await;
         }

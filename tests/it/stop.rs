@@ -34,15 +34,15 @@ async fn restart(cluster: &mut Cluster, position: usize) {
     cluster.nodes[position].start();
     let api = cluster.api(position);
     wait_for("the node to be ready again", Duration::from_secs(60), || async {
-        let answer = api.get("/readyz").await?;
-        if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = api.get("/readyz").await?;
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     })
     .await;
 }
 
 #[test]
 fn stopping_the_leader_and_a_follower_fails_no_request_and_loses_nothing() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let (mut cluster, proxy) = cluster_behind_proxy().await;
         let steady = SteadyLoad::start(std::slice::from_ref(&proxy.url), CLIENTS).await;
@@ -51,14 +51,14 @@ fn stopping_the_leader_and_a_follower_fails_no_request_and_loses_nothing() {
                 let leader = cluster.leader().await;
                 let stopped = if leads { leader } else { (leader + 1) % 3 };
                 let what = if leads { "the leader" } else { "a follower" };
-                steady.go_on(100).await;
+                steady.wait_progress(100).await;
                 steady.reset_gap();
                 restart(&mut cluster, stopped).await;
                 println!(
                     "round {round}: {what} was stopped, longest gap {:?}",
                     steady.longest_gap()
                 );
-                steady.go_on(100).await;
+                steady.wait_progress(100).await;
                 steady.check(what);
             }
         }
@@ -69,13 +69,13 @@ fn stopping_the_leader_and_a_follower_fails_no_request_and_loses_nothing() {
 
 #[test]
 fn two_rolling_restarts_of_all_nodes_fail_no_request_and_lose_nothing() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let (mut cluster, proxy) = cluster_behind_proxy().await;
         let steady = SteadyLoad::start(std::slice::from_ref(&proxy.url), CLIENTS).await;
         for round in 0..2 {
             for position in 0..3 {
-                steady.go_on(50).await;
+                steady.wait_progress(50).await;
                 steady.reset_gap();
                 restart(&mut cluster, position).await;
                 println!(
@@ -93,7 +93,7 @@ fn two_rolling_restarts_of_all_nodes_fail_no_request_and_lose_nothing() {
 
 #[test]
 fn draining_node_is_not_ready_keeps_serving_and_asks_connections_to_close() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
         cluster.set("PEAT_DRAIN_LEAD_MS", "20000");
@@ -106,8 +106,8 @@ fn draining_node_is_not_ready_keeps_serving_and_asks_connections_to_close() {
         assert_eq!((before.status, before.header("connection")), (200, None));
         cluster.nodes[leader].terminate();
         wait_for("the node not to be ready", Duration::from_secs(15), || async {
-            let answer = api.get("/readyz").await?;
-            if answer.status == 503 { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = api.get("/readyz").await?;
+            if response.status == 503 { Ok(()) } else { Err(format!("{response:?}")) }
         })
         .await;
         let created = api

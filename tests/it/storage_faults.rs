@@ -17,7 +17,7 @@ use crate::support::{self, not_run, wait_for};
 /// Number of concurrent writers while the disks fail.
 const WRITERS: usize = 8;
 /// Timeout for any state change.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// A sync delay that simulates a hung disk.
 const STUCK: Duration = Duration::from_secs(60);
 /// A sync delay that makes a node slow, but stays below the stall threshold.
@@ -44,7 +44,7 @@ impl DelayedSyncs {
             .stdout(Stdio::null())
             .spawn();
         let syncs = Self(child.expect("strace starts"));
-        wait_for("strace to attach", LIMIT, || std::future::ready(all_traced(&threads))).await;
+        wait_for("strace to attach", TIMEOUT, || std::future::ready(all_traced(&threads))).await;
         syncs
     }
 }
@@ -78,11 +78,11 @@ fn strace_available() -> Result<(), String> {
     probe.kill().ok();
     probe.wait().ok();
     let output = attached.map_err(|error| format!("strace: {error}"))?;
-    let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     // Exit code 124 means that strace stayed attached until the timeout.
     match output.status.code() {
         Some(124) => Ok(()),
-        _ => Err(format!("strace can't attach: {said}")),
+        _ => Err(format!("strace can't attach: {message}")),
     }
 }
 
@@ -96,7 +96,7 @@ fn alarms(cluster: &Value, name: &str) -> Vec<String> {
 
 async fn progress(load: &Load, what: &str) {
     let goal = load.acknowledged() + 20;
-    wait_for(what, LIMIT, || async {
+    wait_for(what, TIMEOUT, || async {
         match load.acknowledged() {
             now if now >= goal => Ok(()),
             now => Err(format!("{now} of {goal}")),
@@ -111,7 +111,7 @@ fn leader_whose_disk_stalls_steps_down_and_recovers_automatically() {
         not_run("a leader whose disk stalls", &reason);
         return;
     }
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(3);
         cluster.set("PEAT_DISK_STALL_MS", "1000");
@@ -124,16 +124,16 @@ fn leader_whose_disk_stalls_steps_down_and_recovers_automatically() {
         let pid = cluster.nodes[stuck].pid().expect("it runs");
         let syncs = DelayedSyncs::of(pid, STUCK).await;
         let name = format!("node-{}", stuck + 1);
-        wait_for("the node to report its stalled disk", LIMIT, || async {
-            let answer = api.get("/readyz").await?;
-            let said = answer.json()["detail"].as_str().unwrap_or_default().to_owned();
-            match (answer.status, said.contains("a sync of the data directory")) {
+        wait_for("the node to report its stalled disk", TIMEOUT, || async {
+            let response = api.get("/readyz").await?;
+            let message = response.json()["detail"].as_str().unwrap_or_default().to_owned();
+            match (response.status, message.contains("a sync of the data directory")) {
                 (503, true) => Ok(()),
-                _ => Err(format!("{answer:?}")),
+                _ => Err(format!("{response:?}")),
             }
         })
         .await;
-        wait_for("a new leader that reports the alarm", LIMIT, || async {
+        wait_for("a new leader that reports the alarm", TIMEOUT, || async {
             let seen = others.get_json("/cluster").await?;
             let address = cluster.nodes[stuck].url();
             let nodes = seen["nodes"].as_array().cloned().unwrap_or_default();
@@ -169,9 +169,9 @@ fn slow_follower_delays_no_write_and_catches_up() {
         not_run("a slow follower", &reason);
         return;
     }
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let cluster = Cluster::start_calm(3).await;
+        let cluster = Cluster::start_relaxed(3).await;
         let leader = cluster.leader().await;
         let api = cluster.api(leader);
         api.create("/orgs", &json!({ "org_id": "acme", "display_name": "0" })).await;
@@ -182,11 +182,12 @@ fn slow_follower_delays_no_write_and_catches_up() {
         let mut last = 0;
         for number in 1..=SERIAL_WRITES {
             let body = json!({ "display_name": number.to_string() });
-            last = wait_for("a write", LIMIT, || async {
-                let answer = api.send(Method::PATCH, "/orgs/acme", Some(&body), &[]).await?;
-                let index = answer.header("x-peat-index").and_then(|text| text.parse::<u64>().ok());
-                let index = index.filter(|_| answer.status == 200);
-                index.ok_or_else(|| format!("{answer:?}"))
+            last = wait_for("a write", TIMEOUT, || async {
+                let response = api.send(Method::PATCH, "/orgs/acme", Some(&body), &[]).await?;
+                let index =
+                    response.header("x-peat-index").and_then(|text| text.parse::<u64>().ok());
+                let index = index.filter(|_| response.status == 200);
+                index.ok_or_else(|| format!("{response:?}"))
             })
             .await;
         }
@@ -200,7 +201,7 @@ fn slow_follower_delays_no_write_and_catches_up() {
         cluster.wait_equal().await;
         // The follower applies entries that were committed without it before the leader learns of its
         // last sync.
-        wait_for("the leader to see the follower's progress", LIMIT, || async {
+        wait_for("the leader to see the follower's progress", TIMEOUT, || async {
             let matched = matched_of(&api.get_json("/cluster").await?, slow);
             if matched >= last { Ok(()) } else { Err(format!("{matched} of {last}")) }
         })
@@ -246,7 +247,7 @@ fn writes_are_rejected_while_the_disks_are_nearly_full_and_accepted_again_afterw
         not_run("nearly full disks", &reason);
         return;
     }
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut small = SmallDisks::prepare();
         small.cluster.start_all();
@@ -258,18 +259,18 @@ fn writes_are_rejected_while_the_disks_are_nearly_full_and_accepted_again_afterw
         let body = json!({ "display_name": "Larger" });
         for node in 0..3 {
             let api = small.cluster.api(node);
-            let refused = wait_for("a rejection for lack of space", LIMIT, || async {
-                let answer = api.send(Method::PATCH, "/orgs/acme", Some(&body), &[]).await?;
-                if answer.status == 507 { Ok(answer) } else { Err(format!("{answer:?}")) }
+            let rejected = wait_for("a rejection for lack of space", TIMEOUT, || async {
+                let response = api.send(Method::PATCH, "/orgs/acme", Some(&body), &[]).await?;
+                if response.status == 507 { Ok(response) } else { Err(format!("{response:?}")) }
             })
             .await;
-            assert_eq!(refused.json()["code"], "no_space", "{refused:?}");
-            assert!(refused.header("retry-after").is_some(), "{refused:?}");
+            assert_eq!(rejected.json()["code"], "no_space", "{rejected:?}");
+            assert!(rejected.header("retry-after").is_some(), "{rejected:?}");
             let org = api.read("/orgs/acme").await;
             assert!(org["display_name"].is_string());
         }
         // Two full disks are enough to reject writes, so the third node may not have checked its disk yet.
-        wait_for("the alarm of each node", LIMIT, || async {
+        wait_for("the alarm of each node", TIMEOUT, || async {
             let seen = any.get_json("/cluster").await?;
             let short = |number| alarms(&seen, &format!("node-{number}"));
             let all = (1..=3).all(|number| short(number).contains(&"no_space".to_owned()));
@@ -279,14 +280,14 @@ fn writes_are_rejected_while_the_disks_are_nearly_full_and_accepted_again_afterw
         let shown = client(&small.cluster, &["cluster", "status"]);
         assert!(shown.contains("no_space") && shown.contains("MiB free"), "{shown}");
         small.disks.iter().for_each(Disk::free);
-        wait_for("a write", LIMIT, || async {
-            let answer = any.send(Method::PATCH, "/orgs/acme", Some(&body), &[]).await?;
-            if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        wait_for("a write", TIMEOUT, || async {
+            let response = any.send(Method::PATCH, "/orgs/acme", Some(&body), &[]).await?;
+            if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
         })
         .await;
         small.cluster.wait_ready().await;
         let ballast = small.disks[0].mount.join("data/ballast");
-        wait_for("the ballast", LIMIT, || async { ballast.metadata().map(drop) }).await;
+        wait_for("the ballast", TIMEOUT, || async { ballast.metadata().map(drop) }).await;
         small.cluster.wait_equal().await;
         drop(small.cluster);
     });
@@ -294,7 +295,7 @@ fn writes_are_rejected_while_the_disks_are_nearly_full_and_accepted_again_afterw
 
 #[test]
 fn node_whose_sst_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut rng = seeded_rng("flipped bits");
         let mut cluster = Cluster::prepare(3);
@@ -303,44 +304,46 @@ fn node_whose_sst_files_have_flipped_bits_serves_nothing_and_loses_nothing() {
         cluster.wait_ready().await;
         let load = Load::start(&cluster.any(), WRITERS).await;
         progress(&load, "writes").await;
-        let damaged = rng.usize(0..3);
+        let corrupt = rng.usize(0..3);
         // A graceful shutdown flushes the memtables to SST files.
-        cluster.nodes[damaged].stop();
-        let flipped = flip_tables(&cluster.nodes[damaged].data.join("db"), &mut rng);
-        println!("{flipped} bits flipped in the SST files of node {}", damaged + 1);
-        cluster.nodes[damaged].start();
+        cluster.nodes[corrupt].stop();
+        let flipped = flip_tables(&cluster.nodes[corrupt].data.join("db"), &mut rng);
+        println!("{flipped} bits flipped in the SST files of node {}", corrupt + 1);
+        cluster.nodes[corrupt].start();
         // The node detects the corruption either at startup or on a later read.
-        let api = cluster.api(damaged);
-        let refused = wait_for("the corruption to be detected", LIMIT, || async {
+        let api = cluster.api(corrupt);
+        let rejected = wait_for("the corruption to be detected", TIMEOUT, || async {
             match api.get("/readyz").await {
-                Ok(answer) if answer.json()["detail"].to_string().contains("remove this node") => {
+                Ok(response)
+                    if response.json()["detail"].to_string().contains("remove this node") =>
+                {
                     Ok(true)
                 }
-                Ok(answer) => Err(format!("{answer:?}")),
-                Err(_) if said(&cluster, damaged).contains("remove") => Ok(false),
+                Ok(response) => Err(format!("{response:?}")),
+                Err(_) if log_of(&cluster, corrupt).contains("remove") => Ok(false),
                 Err(error) => Err(error),
             }
         })
         .await;
-        if refused {
+        if rejected {
             for path in ["/orgs", "/orgs?consistency=stale"] {
-                let answer = api.get(path).await.expect("the process responds");
-                assert_eq!(answer.status, 503, "{answer:?}");
-                assert_eq!(answer.json()["code"], "out_of_service", "{answer:?}");
+                let response = api.get(path).await.expect("the process responds");
+                assert_eq!(response.status, 503, "{response:?}");
+                assert_eq!(response.json()["code"], "out_of_service", "{response:?}");
             }
-            cluster.nodes[damaged].kill();
-            cluster.nodes[damaged].start();
+            cluster.nodes[corrupt].kill();
+            cluster.nodes[corrupt].start();
         }
-        let status = cluster.nodes[damaged].wait_exit(LIMIT).await;
+        let status = cluster.nodes[corrupt].wait_exit(TIMEOUT).await;
         assert!(!status.success(), "{status:?}");
-        assert!(said(&cluster, damaged).contains("remove"), "{}", said(&cluster, damaged));
+        assert!(log_of(&cluster, corrupt).contains("remove"), "{}", log_of(&cluster, corrupt));
         progress(&load, "writes without the corrupt node").await;
         load.check(&cluster.any()).await;
         load.stop().await;
     });
 }
 
-fn said(cluster: &Cluster, node: usize) -> String {
+fn log_of(cluster: &Cluster, node: usize) -> String {
     cluster.nodes[node].log_tail()
 }
 

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 
 use crate::support::cluster::command;
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned()
 }
 
@@ -21,8 +21,8 @@ fn help_version_and_usage_errors_come_from_the_tools() {
         ("bench --round-trips", 2, "Usage: peat-gateway bench"),
     ] {
         let output = command().args(line.split(' ')).output().expect("the gateway runs");
-        assert_eq!(output.status.code(), Some(code), "{line}: {}", said(&output));
-        assert!(said(&output).contains(expected), "{line}: {}", said(&output));
+        assert_eq!(output.status.code(), Some(code), "{line}: {}", output_text(&output));
+        assert!(output_text(&output).contains(expected), "{line}: {}", output_text(&output));
     }
 }
 
@@ -41,15 +41,15 @@ fn a_gateway_without_adjacent_tools_searches_the_path_or_explains_how_to_build_t
         let missing = run(&[tool, "--help"], apart.path());
         assert_eq!(missing.status.code(), Some(1));
         for expected in [format!("peat-gateway-{tool} was not found").as_str(), "`cargo build`"] {
-            assert!(said(&missing).contains(expected), "{}", said(&missing));
+            assert!(output_text(&missing).contains(expected), "{}", output_text(&missing));
         }
         assert!(run(&[tool, "--help"], tools).status.success());
     }
 
     // A binary next to the gateway takes precedence. The shell stands in for a tool, to show what a tool receives.
     std::os::unix::fs::symlink("/bin/sh", apart.path().join("peat-gateway-bench")).expect("a link");
-    let told = run(&["bench", "-c", "echo \"$PPID $PEAT_TOOL_GATEWAY\"; exit 42"], tools);
-    assert_eq!(told.status.code(), Some(42));
+    let forwarded = run(&["bench", "-c", "echo \"$PPID $PEAT_TOOL_GATEWAY\"; exit 42"], tools);
+    assert_eq!(forwarded.status.code(), Some(42));
     let gateway = gateway.canonicalize().expect("the link");
-    assert_eq!(said(&told), format!("{} {}\n", std::process::id(), gateway.display()));
+    assert_eq!(output_text(&forwarded), format!("{} {}\n", std::process::id(), gateway.display()));
 }

@@ -17,13 +17,13 @@ use crate::support::random::seeded_rng;
 use crate::support::{self, previous, wait_for};
 
 /// The cluster version of the previous build.
-const FORMER: u16 = 7;
+const PREVIOUS_VERSION: u16 = 7;
 /// Number of concurrent writers while nodes are upgraded.
 const WRITERS: usize = 6;
 /// Timeout for one step, sized for a busy machine.
-const STEP_LIMIT: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of leader changes before every node must have led.
-const TURNS_MAX: usize = 40;
+const LEADER_CHANGES_MAX: usize = 40;
 
 /// A cluster under load whose nodes change builds one at a time.
 struct Rolling {
@@ -44,7 +44,7 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
             return;
         }
     };
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let rng = seeded_rng("two builds");
         let mut cluster = Cluster::prepare(3);
@@ -58,35 +58,35 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
         rolling.create_formation().await;
         rolling.settle("three nodes of the previous build").await;
 
-        rolling.exchange(0, Path::new(BINARY)).await;
-        rolling.each_leads("one node of this build").await;
+        rolling.swap_binary(0, Path::new(BINARY)).await;
+        rolling.rotate_leadership("one node of this build").await;
         rolling.waits_for(0, &["node-2", "node-3"]).await;
         rolling.create_formation().await;
         rolling.settle("one node of this build").await;
 
         // Until the upgrade is finished, a node can be rolled back on the same data directory.
-        rolling.exchange(0, &old).await;
-        rolling.each_leads("rolled back to the previous build").await;
+        rolling.swap_binary(0, &old).await;
+        rolling.rotate_leadership("rolled back to the previous build").await;
         rolling.settle("rolled back to the previous build").await;
-        rolling.exchange(0, Path::new(BINARY)).await;
+        rolling.swap_binary(0, Path::new(BINARY)).await;
 
-        rolling.exchange(1, Path::new(BINARY)).await;
-        rolling.each_leads("two nodes of this build").await;
+        rolling.swap_binary(1, Path::new(BINARY)).await;
+        rolling.rotate_leadership("two nodes of this build").await;
         rolling.waits_for(1, &["node-3"]).await;
         rolling.create_formation().await;
         rolling.settle("two nodes of this build").await;
 
-        rolling.exchange(2, Path::new(BINARY)).await;
-        rolling.each_leads("three nodes of this build").await;
+        rolling.swap_binary(2, Path::new(BINARY)).await;
+        rolling.rotate_leadership("three nodes of this build").await;
         rolling.waits_for(2, &[]).await;
-        rolling.exchange(1, &old).await;
+        rolling.swap_binary(1, &old).await;
         rolling.settle("one node rolled back").await;
-        rolling.exchange(1, Path::new(BINARY)).await;
+        rolling.swap_binary(1, Path::new(BINARY)).await;
 
         rolling.finish().await;
         let node = rolling.rng.usize(0..3);
         rolling.previous_build_is_kept_out(node).await;
-        rolling.each_leads("the upgrade is finished").await;
+        rolling.rotate_leadership("the upgrade is finished").await;
         rolling.create_formation().await;
         rolling.settle("the upgrade is finished").await;
         for node in 0..3 {
@@ -115,7 +115,7 @@ fn page_on_upgrading_runs_as_written() {
 
 impl Rolling {
     /// Restarts a node with another binary, on the same data directory.
-    async fn exchange(&mut self, node: usize, binary: &Path) {
+    async fn swap_binary(&mut self, node: usize, binary: &Path) {
         let status = self.cluster.nodes[node].stop().expect("the node ran");
         assert!(status.success(), "{status}: {}", self.cluster.nodes[node].log_tail());
         self.cluster.nodes[node].binary = binary.to_owned();
@@ -127,7 +127,7 @@ impl Rolling {
     /// Waits for acknowledged writes that started after this call.
     async fn progress(&self) {
         let goal = self.load.acknowledged() + 2 * WRITERS as u64;
-        wait_for("acknowledged writes", STEP_LIMIT, || async {
+        wait_for("acknowledged writes", STEP_TIMEOUT, || async {
             match self.load.acknowledged() {
                 now if now >= goal => Ok(()),
                 now => Err(format!("{now} of {goal}")),
@@ -137,9 +137,9 @@ impl Rolling {
     }
 
     /// Stops or kills the leader repeatedly, until each node has led and accepted writes.
-    async fn each_leads(&mut self, step: &str) {
+    async fn rotate_leadership(&mut self, step: &str) {
         let mut has_led = [false; 3];
-        for _ in 0..TURNS_MAX {
+        for _ in 0..LEADER_CHANGES_MAX {
             let leader = self.cluster.leader().await;
             if !std::mem::replace(&mut has_led[leader], true) {
                 self.progress().await;
@@ -159,7 +159,7 @@ impl Rolling {
             self.cluster.start_all();
             self.cluster.wait_ready().await;
         }
-        panic!("{step}: after {TURNS_MAX} leader changes only {has_led:?} have led");
+        panic!("{step}: after {LEADER_CHANGES_MAX} leader changes only {has_led:?} have led");
     }
 
     /// Checks that all nodes have the same state, and that no acknowledged write is missing.
@@ -193,44 +193,49 @@ impl Rolling {
 
     /// Checks that the cluster still has its previous version, and that a node of this build lists the
     /// members that block the upgrade.
-    async fn waits_for(&self, node: usize, held_back_by: &[&str]) {
+    async fn waits_for(&self, node: usize, blockers: &[&str]) {
         let api = self.cluster.api(node);
-        let (old, new) = (json!([FIRST_VERSION, FORMER]), json!([FIRST_VERSION, VERSION]));
-        wait_for("all nodes to report their supported versions", STEP_LIMIT, || async {
+        let (old, new) =
+            (json!([FIRST_VERSION, PREVIOUS_VERSION]), json!([FIRST_VERSION, VERSION]));
+        wait_for("all nodes to report their supported versions", STEP_TIMEOUT, || async {
             let shown = api.get_json("/cluster").await?;
-            assert_eq!(shown["version"], FORMER, "{shown}");
+            assert_eq!(shown["version"], PREVIOUS_VERSION, "{shown}");
             let reasons = shown["upgrade"]["held_back_by"].to_string();
             let mut nodes = shown["nodes"].as_array().expect("nodes").iter();
-            let is_told = |node: &Value| {
+            let knows_upgrade = |node: &Value| {
                 let name = node["name"].as_str().expect("a name");
-                let is_old = held_back_by.contains(&name);
+                let is_old = blockers.contains(&name);
                 let supports = if is_old { &old } else { &new };
                 node["supports"] == *supports && reasons.contains(name) == is_old
             };
-            let all = shown["upgrade"]["to"] == VERSION && nodes.all(is_told);
+            let all = shown["upgrade"]["to"] == VERSION && nodes.all(knows_upgrade);
             if all { Ok(()) } else { Err(shown.to_string()) }
         })
         .await;
-        if !held_back_by.is_empty() {
-            let answer = api.send(Method::POST, "/cluster/upgrade", None, &[]).await;
-            let answer = answer.expect("a response");
-            let code = answer.json()["code"].clone();
-            assert_eq!((answer.status, &code), (409, &json!("upgrade_held_back")), "{answer:?}");
+        if !blockers.is_empty() {
+            let response = api.send(Method::POST, "/cluster/upgrade", None, &[]).await;
+            let response = response.expect("a response");
+            let code = response.json()["code"].clone();
+            assert_eq!(
+                (response.status, &code),
+                (409, &json!("upgrade_held_back")),
+                "{response:?}"
+            );
         }
     }
 
     /// Finishes the upgrade through a random node, and waits until every node has the new version.
     async fn finish(&mut self) {
         let node = self.rng.usize(0..3);
-        let raised = wait_for("the upgrade to be finished", STEP_LIMIT, || async {
-            let answer =
+        let raised = wait_for("the upgrade to be finished", STEP_TIMEOUT, || async {
+            let response =
                 self.cluster.api(node).send(Method::POST, "/cluster/upgrade", None, &[]).await?;
-            if answer.status == 200 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+            if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
         })
         .await;
-        assert_eq!(raised, json!({ "from": FORMER, "to": VERSION }));
+        assert_eq!(raised, json!({ "from": PREVIOUS_VERSION, "to": VERSION }));
         for node in 0..3 {
-            wait_for("the node to have the new version", STEP_LIMIT, || async {
+            wait_for("the node to have the new version", STEP_TIMEOUT, || async {
                 let shown = self.cluster.api(node).get_json("/cluster").await?;
                 if shown["version"] == VERSION { Ok(()) } else { Err(shown.to_string()) }
             })
@@ -241,7 +246,7 @@ impl Rolling {
     /// Checks that after the upgrade, the previous build rejects the data directory and logs which build to start.
     async fn previous_build_is_kept_out(&mut self, node: usize) {
         let data = self.cluster.nodes[node].data.join("FORMAT");
-        wait_for("the data directory to be marked", STEP_LIMIT, || async {
+        wait_for("the data directory to be marked", STEP_TIMEOUT, || async {
             let text = std::fs::read_to_string(&data).map_err(|error| error.to_string())?;
             let marked = text.contains(&format!("cluster version {VERSION}"));
             if marked { Ok(()) } else { Err(text) }
@@ -250,7 +255,7 @@ impl Rolling {
         self.cluster.nodes[node].stop();
         self.cluster.nodes[node].binary = self.old.clone();
         self.cluster.nodes[node].start();
-        let status = self.cluster.nodes[node].wait_exit(STEP_LIMIT).await;
+        let status = self.cluster.nodes[node].wait_exit(STEP_TIMEOUT).await;
         let log = self.cluster.nodes[node].log_tail();
         assert_eq!(status.code(), Some(1), "{log}");
         // This is the previous build's wording. Later builds log "that last ran here".

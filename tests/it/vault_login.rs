@@ -66,8 +66,11 @@ fn account_token(name: &str, serial: u32) -> String {
 /// The tokens that the mock Kubernetes API accepts when Vault requests a review.
 type Tokens = Arc<Mutex<Vec<String>>>;
 
-async fn review(State(good): State<Tokens>, Json(asked): Json<Value>) -> (StatusCode, Json<Value>) {
-    let token = asked["spec"]["token"].as_str().expect("a token").to_owned();
+async fn review(
+    State(good): State<Tokens>,
+    Json(request): Json<Value>,
+) -> (StatusCode, Json<Value>) {
+    let token = request["spec"]["token"].as_str().expect("a token").to_owned();
     let authenticated = good.lock().expect("no panic under the lock").contains(&token);
     let user = json!({ "username": "system:serviceaccount:peat:gateway", "uid": "7d1f" });
     let status = json!({ "authenticated": authenticated, "user": user });
@@ -116,18 +119,18 @@ fn a_pod_logs_in_with_its_service_account_over_tls_with_a_private_ca() {
         let fresh = ring(settings(Some(&authority)));
         assert_eq!(fresh.open(&binding(), &sealed).await.expect("it decrypts").as_slice(), SECRET);
 
-        let refused = async |settings: VaultSettings, expected: &str| {
+        let rejected = async |settings: VaultSettings, expected: &str| {
             let sealed = ring(settings).seal(&binding(), SECRET).await;
             let Err(KeyError::Unavailable(reason)) = sealed else { panic!("{sealed:?}") };
             assert!(reason.contains(expected), "{expected} in {reason}");
         };
-        refused(settings(None), "certificate").await;
+        rejected(settings(None), "certificate").await;
         mount(&first);
-        refused(settings(Some(&authority)), "login failed").await;
-        let stranger = account_token("stranger", 3);
-        good.lock().expect("no panic under the lock").push(stranger.clone());
-        mount(&stranger);
-        refused(settings(Some(&authority)), "service account name not authorized").await;
+        rejected(settings(Some(&authority)), "login failed").await;
+        let other_account = account_token("stranger", 3);
+        good.lock().expect("no panic under the lock").push(other_account.clone());
+        mount(&other_account);
+        rejected(settings(Some(&authority)), "service account name not authorized").await;
     });
 }
 
@@ -138,7 +141,7 @@ struct RecordedRequests {
     requests: Arc<Mutex<Vec<(String, String)>>>,
 }
 
-async fn pass_on(
+async fn forward(
     State(seen): State<RecordedRequests>,
     (method, uri, headers): (Method, Uri, HeaderMap),
     body: Bytes,
@@ -151,8 +154,8 @@ async fn pass_on(
     if let Some(token) = text("x-vault-token") {
         request = request.header("x-vault-token", token);
     }
-    let answer = request.send().await.expect("Vault responds");
-    (answer.status(), answer.bytes().await.expect("a body"))
+    let response = request.send().await.expect("Vault responds");
+    (response.status(), response.bytes().await.expect("a body"))
 }
 
 #[test]
@@ -163,7 +166,7 @@ fn every_request_to_vault_carries_the_namespace_as_seen_by_a_proxy() {
         vault.make_key("one").await;
         let requests = Arc::default();
         let seen = RecordedRequests { vault: vault.url.clone(), requests: Arc::clone(&requests) };
-        let proxy = serve(Router::new().fallback(pass_on).with_state(seen)).await;
+        let proxy = serve(Router::new().fallback(forward).with_state(seen)).await;
         let token = GivenSecret { text: Zeroizing::new(VAULT_ROOT.to_owned()), file: None };
         let settings = || VaultSettings {
             address: proxy.clone(),
@@ -184,12 +187,12 @@ fn every_request_to_vault_carries_the_namespace_as_seen_by_a_proxy() {
 
 /// A server that is stale for the first two requests, and then denies all use of the key.
 #[derive(Clone, Default)]
-struct Forbidding {
+struct DenyingProxy {
     logins: Arc<AtomicU32>,
     encryptions: Arc<AtomicU32>,
 }
 
-async fn forbid(State(seen): State<Forbidding>, uri: Uri) -> (StatusCode, Json<Value>) {
+async fn forbid(State(seen): State<DenyingProxy>, uri: Uri) -> (StatusCode, Json<Value>) {
     if uri.path().ends_with("/login") {
         seen.logins.fetch_add(1, Ordering::Relaxed);
         let auth = json!({ "client_token": "t", "lease_duration": 3600, "renewable": true });
@@ -204,7 +207,7 @@ async fn forbid(State(seen): State<Forbidding>, uri: Uri) -> (StatusCode, Json<V
 #[test]
 fn a_missing_policy_causes_one_extra_login_and_a_stale_server_is_retried() {
     support::runtime().block_on(async {
-        let seen = Forbidding::default();
+        let seen = DenyingProxy::default();
         let url = serve(Router::new().fallback(forbid).with_state(seen.clone())).await;
         let secret_id = GivenSecret { text: Zeroizing::new("s".to_owned()), file: None };
         let login = Login::AppRole { mount: "approle".into(), role_id: "r".into(), secret_id };
@@ -214,8 +217,8 @@ fn a_missing_policy_causes_one_extra_login_and_a_stale_server_is_retried() {
             // Use a new keyring each time, because its guard would otherwise hold back requests for a while.
             let key = TransitKey::new(vault.clone(), "transit", "one");
             let ring = Keyring::new(vec![KeySource::Vault(key)]);
-            let refused = ring.seal(&binding(), SECRET).await;
-            let Err(KeyError::Unavailable(reason)) = refused else { panic!("{refused:?}") };
+            let rejected = ring.seal(&binding(), SECRET).await;
+            let Err(KeyError::Unavailable(reason)) = rejected else { panic!("{rejected:?}") };
             assert!(reason.contains("permission denied"), "{reason}");
             let problems = ring.problems();
             assert!(problems[0].contains("has been denied for"), "{problems:?}");

@@ -4,23 +4,23 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{ask, send, text, token};
+use super::{call, send, text, token};
 use crate::support::api::Api;
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
 use crate::support::{self, wait_for};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn tokens_and_sessions_are_valid_on_every_node_and_revoked_on_every_node_immediately() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut cluster = Cluster::start(3).await;
         let (admin, urls): (_, Vec<_>) =
             (cluster.any(), cluster.nodes.iter().map(|node| node.url()).collect());
         admin.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
         let operator = token(&admin, "org-operator", Some("acme"), None).await;
-        rotate_and_end_a_token(&admin, &urls).await;
+        rotate_and_revoke_a_token(&admin, &urls).await;
         limit_tokens(&admin, &urls).await;
         share_an_idempotency_key(&urls[0], &operator).await;
         use_cookies(&urls, &operator).await;
@@ -54,33 +54,33 @@ fn tokens_and_sessions_are_valid_on_every_node_and_revoked_on_every_node_immedia
 /// Returns each node's response status for a bearer token.
 async fn statuses(urls: &[String], token: &str) -> Vec<u16> {
     futures_util::future::join_all(
-        urls.iter().map(async |url| ask(url, token, "GET /orgs/acme", "").await.status),
+        urls.iter().map(async |url| call(url, token, "GET /orgs/acme", "").await.status),
     )
     .await
 }
 
 async fn sign_in(url: &str, token: &str) -> String {
-    let answer = ask(url, token, "POST /session", "").await;
+    let response = call(url, token, "POST /session", "").await;
     let (cookie, attributes) =
-        answer.header("set-cookie").expect(&answer.body).split_once(';').expect("attributes");
+        response.header("set-cookie").expect(&response.body).split_once(';').expect("attributes");
     assert!(cookie.starts_with("__Host-peat="));
     assert_eq!(attributes, " Path=/; HttpOnly; SameSite=Strict; Secure");
     cookie.to_owned()
 }
 
-async fn rotate_and_end_a_token(admin: &Api, urls: &[String]) {
-    let made = admin
+async fn rotate_and_revoke_a_token(admin: &Api, urls: &[String]) {
+    let created = admin
         .create(
             "/access/tokens",
             &json!({ "name": "deploy", "role": "org-viewer", "org_id": "acme" }),
         )
         .await;
     let (first, path) =
-        (text(&made["secret"]), format!("/access/tokens/{}", text(&made["api_token_id"])));
+        (text(&created["secret"]), format!("/access/tokens/{}", text(&created["api_token_id"])));
     assert_eq!(statuses(urls, &first).await, [200; 3]);
     let page = admin.get("/access/tokens?org_id=acme&limit=1").await.expect("a response");
     let next = page.header("link").expect("a next page").split(['<', '>']).nth(1).expect("a path");
-    wait_for("the token's last use", LIMIT, || async {
+    wait_for("the token's last use", TIMEOUT, || async {
         let listed = admin.read(next).await;
         assert_eq!((&listed[0]["name"], listed[0].get("secret")), (&json!("deploy"), None));
         listed[0]["last_used_at"].as_u64().ok_or(listed)
@@ -97,7 +97,7 @@ async fn rotate_and_end_a_token(admin: &Api, urls: &[String]) {
     let third = rotate(0).await;
     assert_eq!([statuses(urls, &second).await, statuses(urls, &third).await], [[401; 3], [200; 3]]);
     assert_eq!(send(&urls[1], "GET /session", &[("cookie", &cookie)], "").await.status, 401);
-    assert_eq!(ask(&urls[0], ADMIN_TOKEN, &format!("DELETE {path}"), "").await.status, 204);
+    assert_eq!(call(&urls[0], ADMIN_TOKEN, &format!("DELETE {path}"), "").await.status, 204);
     assert_eq!(statuses(urls, &third).await, [401; 3]);
 }
 
@@ -109,7 +109,7 @@ async fn limit_tokens(admin: &Api, urls: &[String]) {
             "name": network, "role": "platform-auditor", "networks": [network], "valid_for_ms": valid_for_ms
         });
         let secret = text(&admin.create("/access/tokens", &body).await["secret"]);
-        wait_for(network, LIMIT, || async {
+        wait_for(network, TIMEOUT, || async {
             let found = statuses(urls, &secret).await;
             if found == [status; 3] { Ok(()) } else { Err(found) }
         })
@@ -121,17 +121,17 @@ async fn limit_tokens(admin: &Api, urls: &[String]) {
 async fn share_an_idempotency_key(url: &str, operator: &str) {
     for (token, app) in [(ADMIN_TOKEN, "one"), (operator, "two")] {
         let headers = [("authorization", &*format!("Bearer {token}")), ("idempotency-key", "k")];
-        let made = send(
+        let created = send(
             url,
             "POST /orgs/acme/formations",
             &headers,
             &json!({ "app_id": app }).to_string(),
         )
         .await;
-        assert_eq!(made.json()["app_id"], app, "{made:?}");
+        assert_eq!(created.json()["app_id"], app, "{created:?}");
     }
     let entries =
-        ask(url, ADMIN_TOKEN, "GET /orgs/acme/audit?action=create_formation", "").await.json();
+        call(url, ADMIN_TOKEN, "GET /orgs/acme/audit?action=create_formation", "").await.json();
     let actor = &entries[0]["actor"];
     assert_eq!(
         [&actor["principal"], &actor["method"]],

@@ -28,7 +28,7 @@ async fn send(url: &str, request: &str, headers: &[(&str, &str)], body: &str) ->
 }
 
 /// Sends a request with a bearer token.
-async fn ask(url: &str, token: &str, request: &str, body: &str) -> ApiResponse {
+async fn call(url: &str, token: &str, request: &str, body: &str) -> ApiResponse {
     send(url, request, &[("authorization", &format!("Bearer {token}"))], body).await
 }
 

@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use super::{ask, tenant, text, token};
+use super::{call, tenant, text, token};
 use crate::support::cluster::{ADMIN_TOKEN, command};
 use crate::support::provider::Provider;
 use crate::support::{self, cli};
 
 #[test]
 fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actions() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let Some(provider) = Provider::start().await else { return };
         let cluster = tenant::node().await;
@@ -36,17 +36,17 @@ fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actio
             assert!(run(&first, &format!("role grant {beyond} staff --group --provider sso")).stderr.contains("lacks the permission"));
         }
 
-        let question = "role try second@example.com formation:export-credentials --provider sso --group staff --org acme --formation field";
-        assert!(run(&first, question).failed(1).contains("org-admin"));
+        let role_check = "role try second@example.com formation:export-credentials --provider sso --group staff --org acme --formation field";
+        assert!(run(&first, role_check).failed(1).contains("org-admin"));
         let binding = run(&first, "role grant org-admin staff --group --provider sso --org acme --formation field").json();
-        assert!(text(&run(&first, question).json()["reason"]).starts_with("group staff (sso) is org-admin in acme/field"));
+        assert!(text(&run(&first, role_check).json()["reason"]).starts_with("group staff (sso) is org-admin in acme/field"));
         assert_eq!(run(&second, "formation list --org acme").json().as_array().unwrap().len(), 1);
 
         run(&first, "approval rule on --org acme").json();
-        let show = async || ask(&url, &first, "GET /orgs/acme/formations/field/credentials", "").await;
+        let show = async || call(&url, &first, "GET /orgs/acme/formations/field/credentials", "").await;
         assert_eq!(show().await.json()["code"], "approval_required");
-        let asked = run(&first, "approval request export-credentials --org acme --formation field --reason repair").json();
-        let approve = format!("approval approve {} --org acme", text(&asked["approval_id"]));
+        let approval = run(&first, "approval request export-credentials --org acme --formation field --reason repair").json();
+        let approve = format!("approval approve {} --org acme", text(&approval["approval_id"]));
         let program = token(&admin, "org-admin", Some("acme"), None).await;
         assert!(run(&first, &approve).stderr.contains("another person"));
         assert!(run(&program, &approve).stderr.contains("only people can"));
@@ -54,7 +54,7 @@ fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actio
         assert_eq!([show().await.status, show().await.status], [200, 409]);
 
         assert_eq!(run(&first, &format!("role revoke {}", text(&binding["binding_id"]))).code, 0);
-        assert_eq!(ask(&url, &second, "GET /orgs/acme", "").await.status, 404);
+        assert_eq!(call(&url, &second, "GET /orgs/acme", "").await.status, 404);
 
         // Once users hold the platform admin role, the admin token is for emergency access only.
         let is_noticed = async || admin.read("/health").await.to_string().contains("meant for emergencies");

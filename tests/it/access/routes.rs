@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::tenant::{self, Ids};
-use super::{ask, send, text, token};
+use super::{call, send, text, token};
 use crate::support::api::ApiResponse;
 use crate::support::random::seeded_rng;
 use crate::support::{self, root};
@@ -55,11 +55,11 @@ enum Verdict {
 }
 
 impl Verdict {
-    fn of(answer: &ApiResponse) -> Self {
-        let code = answer.json()["code"].as_str().unwrap_or_default().to_owned();
-        assert!(!["unauthenticated", "internal"].contains(&code.as_str()), "{answer:?}");
-        match answer.status {
-            404 if answer.body.contains("there is no organization") => Self::Hidden,
+    fn of(response: &ApiResponse) -> Self {
+        let code = response.json()["code"].as_str().unwrap_or_default().to_owned();
+        assert!(!["unauthenticated", "internal"].contains(&code.as_str()), "{response:?}");
+        match response.status {
+            404 if response.body.contains("there is no organization") => Self::Hidden,
             403 if code == "forbidden" => Self::Denied,
             _ => Self::Allowed,
         }
@@ -81,10 +81,10 @@ impl Holder {
             self.role["permissions"].as_array().expect("a list").contains(&json!(name))
         };
         let in_org = route.names(&["org_id", "binding_id", "session_id", "api_token_id", "job_id"]);
-        let is_the_way = route.permissions == ["organization:read"]
+        let is_parent_read = route.permissions == ["organization:read"]
             || route.request == "GET /orgs/{org_id}/formations";
         let reaches = match self.app {
-            Some(app) => is_the_way || (app == "field" && route.names(&["app_id", "token_id"])),
+            Some(app) => is_parent_read || (app == "field" && route.names(&["app_id", "token_id"])),
             None => in_org || self.org.is_none(),
         };
         if route.permissions.is_empty() {
@@ -103,7 +103,7 @@ impl Holder {
 
 #[test]
 fn every_route_allows_denies_or_hides_according_to_the_role_table() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = tenant::node().await;
         let (admin, url) = (cluster.any(), cluster.nodes[0].url());
@@ -113,7 +113,7 @@ fn every_route_allows_denies_or_hides_according_to_the_role_table() {
         check_page_of_roles(&roles);
         let mut holders = Vec::new();
         for role in roles {
-            let places = match role["scope"] == "platform" {
+            let scopes = match role["scope"] == "platform" {
                 true => vec![(None, None)],
                 false => vec![
                     (Some("acme"), None),
@@ -122,7 +122,7 @@ fn every_route_allows_denies_or_hides_according_to_the_role_table() {
                     (Some("other"), None),
                 ],
             };
-            for (org, app) in places {
+            for (org, app) in scopes {
                 let secret = token(&admin, &text(&role["role"]), org, app).await;
                 holders.push(Holder { role: role.clone(), org, app, secret });
             }
@@ -132,13 +132,13 @@ fn every_route_allows_denies_or_hides_according_to_the_role_table() {
             // Holders that should be denied go first, while the record still exists.
             holders.sort_by_key(|holder| (holder.expects(&route), holder.app.is_none()));
             for holder in &holders {
-                let (answer, expected) =
+                let (response, expected) =
                     (route.send(&url, &holder.secret, &ids).await, holder.expects(&route));
                 let Holder { role, org, app, .. } = holder;
-                if Verdict::of(&answer) != expected {
-                    let said = (answer.status, answer.json()["detail"].to_string());
+                if Verdict::of(&response) != expected {
+                    let actual = (response.status, response.json()["detail"].to_string());
                     wrong.push(format!(
-                        "{} by {} {org:?} {app:?}: expected {expected:?}, got {said:?}",
+                        "{} by {} {org:?} {app:?}: expected {expected:?}, got {actual:?}",
                         route.request, role["role"]
                     ));
                     break;
@@ -194,7 +194,7 @@ fn check_page_of_roles(roles: &[Value]) {
 
 #[test]
 fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_another() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = tenant::node().await;
         let (admin, url) = (cluster.any(), cluster.nodes[0].url());
@@ -214,7 +214,7 @@ fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_anot
             // Each ID is picked from either organization, independently for the path and the body.
             let [request, body] = [&*route.request, route.body].map(|text| {
                 Ids((0..tenants[0].0.len())
-                    .map(|place| tenants[pick(2)].0[place].clone())
+                    .map(|index| tenants[pick(2)].0[index].clone())
                     .collect())
                 .fill(text)
             });
@@ -222,27 +222,27 @@ fn no_request_sequence_from_one_organization_changes_or_reveals_anything_of_anot
                 .split_once("?org_id")
                 .filter(|_| pick(2) == 0)
                 .map_or(&*request, |(all, _)| all);
-            let answer = ask(&url, token, request, &body).await;
-            assert!(!answer.body.contains("only-other-knows"), "{request} {body}: {answer:?}");
-            own_was_shown |= answer.body.contains("only-acme-knows");
+            let response = call(&url, token, request, &body).await;
+            assert!(!response.body.contains("only-other-knows"), "{request} {body}: {response:?}");
+            own_was_shown |= response.body.contains("only-acme-knows");
             if request.contains("other") || body.contains("other") {
                 let absent = |text: &str| text.replace("other", "absent");
-                let twin = ask(&url, token, &absent(request), &absent(&body)).await;
-                let said = |answer: &ApiResponse| {
-                    (answer.status, absent(&answer.json()["detail"].to_string()))
+                let baseline = call(&url, token, &absent(request), &absent(&body)).await;
+                let summary = |response: &ApiResponse| {
+                    (response.status, absent(&response.json()["detail"].to_string()))
                 };
                 assert_eq!(
-                    said(&answer),
-                    said(&twin),
+                    summary(&response),
+                    summary(&baseline),
                     "{request} {body} reveals that the organization exists"
                 );
             } else {
-                assert!(!answer.body.contains("\"other\""), "{request} {body}: {answer:?}");
+                assert!(!response.body.contains("\"other\""), "{request} {body}: {response:?}");
             }
         }
         assert!(own_was_shown);
-        assert_eq!(ask(&url, &tokens[0], "DELETE /orgs/acme", "").await.status, 204);
-        assert_eq!(ask(&url, &tokens[0], "GET /session", "").await.status, 401);
+        assert_eq!(call(&url, &tokens[0], "DELETE /orgs/acme", "").await.status, 204);
+        assert_eq!(call(&url, &tokens[0], "GET /session", "").await.status, 401);
         // Every change leaves an entry in its organization's audit chain.
         for (org, has_acted) in [("acme", true), ("other", false)] {
             let chain = admin.read(&format!("/orgs/{org}/audit?limit=1000")).await.to_string();

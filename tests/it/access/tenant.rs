@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{ask, text};
+use super::{call, text};
 use crate::support::cluster::Cluster;
 
 /// The public key of RFC 8032's first test vector.
@@ -79,10 +79,10 @@ pub async fn create(cluster: &Cluster, org: &str) -> Ids {
             json!({ "name": name, "role": "org-admin", "org_id": org }),
         ),
     ] {
-        let made = admin.create(&path, &body).await;
-        ids.push((id, text(&made[id])));
-        if let Some(secret) = made["secret"].as_str() {
-            let session = ask(&cluster.nodes[0].url(), secret, "POST /session", "").await.json();
+        let created = admin.create(&path, &body).await;
+        ids.push((id, text(&created[id])));
+        if let Some(secret) = created["secret"].as_str() {
+            let session = call(&cluster.nodes[0].url(), secret, "POST /session", "").await.json();
             ids.push(("session_id", text(&session["session_id"])));
         }
     }

@@ -21,7 +21,7 @@ use crate::support::device::Device;
 use crate::support::provider::Provider;
 use crate::support::{self, wait_for};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const FIELD: &str = "/orgs/acme/formations/field";
 const RULES: &str = "/orgs/acme/policy-rules";
 
@@ -36,26 +36,26 @@ struct Fixture {
 fn devices_enroll_with_provider_credentials_according_to_the_rules() {
     support::runtime().block_on(async {
         let Some(provider) = Provider::start().await else { return };
-        let mut office = Fixture::open(provider).await;
-        rules::nobody_is_admitted_until_a_rule_says_so(&office).await;
-        rules::the_first_matching_rule_decides_and_simulation_shows_why(&office).await;
-        tokens::a_token_needs_the_right_audience_and_the_devices_key(&office).await;
-        oauth::a_token_is_exchanged(&office).await;
-        tokens::a_renewal_keeps_the_rules_validity(&office).await;
-        oauth::a_person_approves_a_device_code(&office).await;
-        credentials::a_certificate_enrols_one_device_of_its_holder(&office).await;
+        let mut fixture = Fixture::open(provider).await;
+        rules::no_device_is_admitted_until_a_rule_allows_it(&fixture).await;
+        rules::the_first_matching_rule_decides_and_simulation_shows_why(&fixture).await;
+        tokens::a_token_needs_the_right_audience_and_the_devices_key(&fixture).await;
+        oauth::a_token_is_exchanged(&fixture).await;
+        tokens::a_renewal_keeps_the_rules_validity(&fixture).await;
+        oauth::a_person_approves_a_device_code(&fixture).await;
+        credentials::a_certificate_enrolls_one_device_of_its_holder(&fixture).await;
         if cfg!(feature = "saml") {
-            credentials::an_assertion_enrols_once_however_it_is_spelt(&office).await;
+            credentials::an_assertion_enrolls_once_however_it_is_encoded(&fixture).await;
         }
-        tokens::one_token_enrols_one_device_in_the_whole_cluster(&mut office).await;
-        tokens::a_neighbour_who_guesses_does_not_lock_a_good_token_out(&office).await;
+        tokens::one_token_enrolls_one_device_in_the_whole_cluster(&mut fixture).await;
+        tokens::invalid_attempts_by_a_neighbor_do_not_lock_out_a_valid_token(&fixture).await;
     });
 }
 
 impl Fixture {
     async fn open(provider: Provider) -> Self {
         let mut cluster = Cluster::prepare(3);
-        cluster.calm();
+        cluster.relax_timeouts();
         cluster.set("PEAT_IDP_ALLOW_PRIVATE", "true");
         cluster.set("PEAT_PUBLIC_URL", &cluster.nodes[0].url());
         cluster.start_all();
@@ -77,9 +77,9 @@ impl Fixture {
         body: &Value,
         headers: &[(&str, &str)],
     ) -> ApiResponse {
-        wait_for(path, LIMIT, || async {
-            let answer = self.api.send(method.clone(), path, Some(body), headers).await?;
-            if answer.status > 500 { Err(answer.body) } else { Ok(answer) }
+        wait_for(path, TIMEOUT, || async {
+            let response = self.api.send(method.clone(), path, Some(body), headers).await?;
+            if response.status > 500 { Err(response.body) } else { Ok(response) }
         })
         .await
     }
@@ -148,7 +148,7 @@ impl Fixture {
     /// Waits until a `mesh-node` has stored its certificate, then stops it.
     async fn wait_enrolled(&self, name: &str, mut node: Child) {
         let kept = self.cluster.directory().join(name).join("certificate");
-        wait_for("the node's certificate", LIMIT, || {
+        wait_for("the node's certificate", TIMEOUT, || {
             let is_over = kept.exists() || node.try_wait().is_ok_and(|status| status.is_some());
             std::future::ready(is_over.then_some(()).ok_or(name))
         })
@@ -157,10 +157,10 @@ impl Fixture {
     }
 
     /// Checks that the inventory and the audit log record that Ann admitted the device, and with which credential.
-    async fn assert_vouched(&self, node: &str, method: &str) {
-        let voucher =
+    async fn assert_attested(&self, node: &str, method: &str) {
+        let attestation =
             self.api.read(&format!("{FIELD}/certificates/{node}")).await["vouched_for"].take();
-        assert_eq!([&voucher["name"], &voucher["method"]], ["ann@example.com", method]);
+        assert_eq!([&attestation["name"], &attestation["method"]], ["ann@example.com", method]);
         let log = self.api.read("/orgs/acme/audit").await;
         let is_about_node =
             |entry: &&Value| entry["target"] == format!("certificate/acme/field/{node}");
@@ -173,7 +173,7 @@ impl Fixture {
             .to_string();
         for fact in ["name", "method", "proof_hash", "rule_id"] {
             assert!(
-                entry.contains(voucher[fact].as_str().expect("text")),
+                entry.contains(attestation[fact].as_str().expect("text")),
                 "{fact} is missing from {entry}"
             );
         }
@@ -186,10 +186,10 @@ fn merged(mut object: Value, more: &Value) -> Value {
 }
 
 #[track_caller]
-fn expect(answer: ApiResponse, status: u16, words: &str) -> Value {
+fn expect(response: ApiResponse, status: u16, words: &str) -> Value {
     assert!(
-        answer.status == status && answer.body.contains(words),
-        "expected {status} with {words:?}: {answer:?}"
+        response.status == status && response.body.contains(words),
+        "expected {status} with {words:?}: {response:?}"
     );
-    answer.json()
+    response.json()
 }

@@ -11,7 +11,7 @@ use peat_gateway_mesh::frame::{Frame, FrameKind};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use serde_json::json;
 
-use super::{Fixture, column, item, play};
+use super::{Fixture, column, item, run_scenario};
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::text;
 use crate::support::{now_ms, ports};
@@ -22,21 +22,21 @@ const MANY_CHANGES: u64 = 300;
 
 #[test]
 fn documents_are_found_and_show_who_changed_each_field_and_what_was_there_before() {
-    play(Cluster::prepare(1), async |office| {
+    run_scenario(Cluster::prepare(1), async |fixture| {
         let began = now_ms();
         let node =
-            Box::pin(mesh_node(&office, samples().expect("Automerge accepts the samples"))).await;
+            Box::pin(mesh_node(&fixture, samples().expect("Automerge accepts the samples"))).await;
         let complete = [4, 2, MANY_CHANGES];
-        office.until(DOCUMENTS, |found| column(found, "document_sequence") == complete).await;
-        lists(&office, &node).await;
+        fixture.until(DOCUMENTS, |found| column(found, "document_sequence") == complete).await;
+        lists(&fixture, &node).await;
 
-        let get = |line: &str| office.json(&format!("document {line} --org acme"));
+        let get = |line: &str| fixture.json(&format!("document {line} --org acme"));
         let changes = get("changes field orders:1");
         assert_eq!(column(&changes, "number"), [4, 3, 2, 1]);
         assert_eq!(changes[0]["received_from"], node.id().to_string());
         assert_eq!(item(&changes[2]["patches"], "path", json!(["status"]))["value"], "shipped");
         let device = json!({ "node_id": "drone-7", "tier": "Endpoint", "public_key": node.id().to_string() });
-        office.any.create("/orgs/acme/formations/field/certificates", &device).await;
+        fixture.any.create("/orgs/acme/formations/field/certificates", &device).await;
         let shown = get("fields field orders:1");
         assert_eq!(shown["heads"], changes[0]["heads"]);
         for (name, kind, value, before, change) in [
@@ -65,10 +65,10 @@ fn documents_are_found_and_show_who_changed_each_field_and_what_was_there_before
         );
         let first = get(&format!("get field orders:1 --heads {}", text(&changes[3], "hash")));
         assert_eq!(first["content"]["status"], "packed");
-        office
+        fixture
             .run(&format!("document get field orders:1 --org acme --heads {}", "0".repeat(64)))
             .failed(3);
-        office.run("document get field orders:1 --org acme --heads 12").failed(4);
+        fixture.run("document get field orders:1 --org acme --heads 12").failed(4);
 
         let (wrapped, changes) = (get("fields field orders:2"), get("changes field orders:2"));
         let origins = json!(column(&wrapped["fields"], "change"));
@@ -79,42 +79,42 @@ fn documents_are_found_and_show_who_changed_each_field_and_what_was_there_before
 
         // Each stored change takes at least its 32-byte dependency, so a smaller document has been compacted.
         let long = format!("{DOCUMENTS}/ordersx:1");
-        office.until(&long, |found| found["bytes"].as_u64() < Some(32 * MANY_CHANGES)).await;
-        let oldest = office.any.read(&format!("{long}/changes?before=3")).await;
+        fixture.until(&long, |found| found["bytes"].as_u64() < Some(32 * MANY_CHANGES)).await;
+        let oldest = fixture.any.read(&format!("{long}/changes?before=3")).await;
         assert_eq!(column(&oldest, "received_from"), ["drone-7"; 2]);
         assert_eq!(oldest[1]["patches"][0]["value"], 0);
     });
 }
 
-async fn lists(office: &Fixture, node: &MeshNode) {
+async fn lists(fixture: &Fixture, node: &MeshNode) {
     let key = "orders:15".to_owned();
     node.write(&Change::Put {
         key: key.clone(),
         fields: [("n".to_owned(), json!(1))].into_iter().collect(),
     })
     .expect("a write");
-    office.any.read(&format!("{DOCUMENTS}/{key}")).await;
+    fixture.any.read(&format!("{DOCUMENTS}/{key}")).await;
     node.write(&Change::Delete { key, reason: None }).expect("a deletion");
-    let deleted = office
+    let deleted = fixture
         .until(&format!("{DOCUMENTS}/orders:15?fields=true"), |found| found["deleted"] == true)
         .await;
     assert_eq!(deleted["fields"], json!([]));
     let keys = |options: &str| {
-        column(&office.json(&format!("document list field --org acme {options}")), "doc_id")
+        column(&fixture.json(&format!("document list field --org acme {options}")), "doc_id")
     };
     assert_eq!(keys("--collection orders"), ["orders:1", "orders:15", "orders:2"]);
     assert_eq!(keys("--collection orders --prefix 1"), ["orders:1", "orders:15"]);
     assert_eq!(keys("--prefix ordersx"), ["ordersx:1"]);
     assert_eq!(keys("--newest -n 1"), ["orders:15"]);
-    let page = office
+    let page = fixture
         .any
         .get(&format!("{DOCUMENTS}?order=newest&prefix=orders:1&limit=1"))
         .await
         .expect("a page");
     let next =
         page.header("link").and_then(|link| link.split(['<', '>']).nth(1)).expect("a second page");
-    assert_eq!(column(&office.any.read(next).await, "doc_id"), ["orders:1"]);
-    let counts = office.json("document count field --org acme");
+    assert_eq!(column(&fixture.any.read(next).await, "doc_id"), ["orders:1"]);
+    let counts = fixture.json("document count field --org acme");
     assert_eq!([&counts["documents"], &counts["deleted"]], [4, 1]);
     assert_eq!(column(&counts["collections"], "documents"), [3, 1]);
 }
@@ -156,8 +156,8 @@ fn samples() -> Result<[(&'static str, AutoCommit); 3], automerge::AutomergeErro
 }
 
 /// Starts a device that has these documents stored from an earlier run.
-async fn mesh_node(office: &Fixture, documents: [(&str, AutoCommit); 3]) -> MeshNode {
-    let directory = office.cluster.directory().join("device");
+async fn mesh_node(fixture: &Fixture, documents: [(&str, AutoCommit); 3]) -> MeshNode {
+    let directory = fixture.cluster.directory().join("device");
     std::fs::create_dir(&directory).expect("a directory");
     for (key, mut document) in documents {
         let frame = Frame {
@@ -169,8 +169,8 @@ async fn mesh_node(office: &Fixture, documents: [(&str, AutoCommit); 3]) -> Mesh
             .expect("a file");
     }
     let bind = SocketAddr::from(([127, 0, 0, 1], ports::free()));
-    office.json("org create acme");
-    office
+    fixture.json("org create acme");
+    fixture
         .any
         .create(
             "/orgs/acme/formations",
@@ -178,7 +178,7 @@ async fn mesh_node(office: &Fixture, documents: [(&str, AutoCommit); 3]) -> Mesh
         )
         .await;
     let encoded =
-        text(&office.any.read("/orgs/acme/formations/field/credentials").await, "credentials");
+        text(&fixture.any.read("/orgs/acme/formations/field/credentials").await, "credentials");
     let credentials =
         Credentials::decode(&STANDARD.decode(encoded).expect("base64")).expect("credentials");
     let config = NodeConfig::new("unit", "field", credentials.formation_secret().clone());

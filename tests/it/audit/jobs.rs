@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::json;
 
-use super::{column, play};
+use super::{column, run_scenario};
 use crate::support::cli;
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::{create_file_and_webhook, text};
@@ -15,25 +15,26 @@ fn a_redrive_a_verification_and_a_backup_are_finished_by_the_next_leader() {
     let mut cluster = Cluster::prepare(3);
     let backups = cluster.directory().join("backups");
     cluster.set("PEAT_BACKUP_DIR", cli::text(&backups));
-    play(cluster, async |mut office| {
+    run_scenario(cluster, async |mut fixture| {
         let (field, receiver) =
-            (DeviceFleet::start(&office.any, 1, 0, 1).await, Receiver::start().await);
-        receiver.refuse(Some("orders:"));
+            (DeviceFleet::start(&fixture.any, 1, 0, 1).await, Receiver::start().await);
+        receiver.reject(Some("orders:"));
         let sink = format!(
             "/orgs/acme/sinks/{}",
-            create_file_and_webhook(&office.any, &receiver).await["webhook"]
+            create_file_and_webhook(&fixture.any, &receiver).await["webhook"]
         );
         (1..=3).for_each(|number| field.put(&format!("orders:{number}"), number));
-        office.until(&format!("{sink}/cursor"), |cursor| cursor["dead_letters"] == 3).await;
-        office.any.read(&format!("{sink}/dead-letters/1")).await;
-        assert!(text(&office.entry("action=read_letter").await, "target").contains("orders:"));
+        fixture.until(&format!("{sink}/cursor"), |cursor| cursor["dead_letters"] == 3).await;
+        fixture.any.read(&format!("{sink}/dead-letters/1")).await;
+        assert!(text(&fixture.entry("action=read_letter").await, "target").contains("orders:"));
 
-        let any = office.any.clone();
+        let any = fixture.any.clone();
         let redrive = async || {
             let (path, all) =
                 (format!("{sink}/dead-letters/redrive"), json!({ "which": { "all": true } }));
-            let answer = any.send(Method::POST, &path, Some(&all), &[]).await.expect("a response");
-            answer
+            let response =
+                any.send(Method::POST, &path, Some(&all), &[]).await.expect("a response");
+            response
                 .header("location")
                 .and_then(|path| path.strip_prefix("/jobs/"))
                 .expect("a job")
@@ -41,37 +42,37 @@ fn a_redrive_a_verification_and_a_backup_are_finished_by_the_next_leader() {
         };
         any.create(&format!("{sink}/pause"), &json!({})).await;
         let cancel = format!("job cancel {}", redrive().await);
-        let viewer = office.token("org-viewer").await;
-        office.run_as(&viewer, &cancel).failed(5);
-        assert_eq!(office.json(&cancel)["state"], "cancelled");
+        let viewer = fixture.token("org-viewer").await;
+        fixture.run_as(&viewer, &cancel).failed(5);
+        assert_eq!(fixture.json(&cancel)["state"], "cancelled");
         assert_eq!(
             column(&any.read(&format!("{sink}/dead-letters")).await, "state"),
             ["refused"; 3]
         );
 
-        receiver.refuse(Some("orders:2"));
+        receiver.reject(Some("orders:2"));
         let partly = redrive().await;
         let [verification, backup] = ["verify --org acme", "backup"]
-            .map(|kind| text(&office.json(&format!("job start {kind}")), "job_id"));
-        office.crash_leader().await;
+            .map(|kind| text(&fixture.json(&format!("job start {kind}")), "job_id"));
+        fixture.crash_leader().await;
         assert_eq!(any.read(&format!("/jobs/{partly}")).await["state"], "running");
         any.create(&format!("{sink}/resume"), &json!({})).await;
-        office.run(&format!("job show {partly} --wait")).failed(1);
-        receiver.refuse(None);
-        assert_eq!(office.json(&format!("job show {} --wait", redrive().await))["done"], 1);
-        let ended = office.json(&format!("job show {partly}"));
+        fixture.run(&format!("job show {partly} --wait")).failed(1);
+        receiver.reject(None);
+        assert_eq!(fixture.json(&format!("job show {} --wait", redrive().await))["done"], 1);
+        let ended = fixture.json(&format!("job show {partly}"));
         assert_eq!(["total", "done", "failed"].map(|field| ended[field].clone()), [3, 2, 1]);
 
-        let verified = office.json(&format!("job show {verification} --wait"));
-        let last = office.json(&format!("audit show {} --org acme", verified["done"]));
+        let verified = fixture.json(&format!("job show {verification} --wait"));
+        let last = fixture.json(&format!("audit show {} --org acme", verified["done"]));
         assert!(text(&verified, "message").ends_with(&text(&last, "hash")), "{verified}");
-        let saved = text(&office.json(&format!("job show {backup} --wait")), "message");
+        let saved = text(&fixture.json(&format!("job show {backup} --wait")), "message");
         assert!(backups.join(saved.rsplit(' ').next().expect("a name")).is_file(), "{saved}");
         assert_eq!(
-            column(&office.run_as(&viewer, "job list --org acme -o json").json(), "kind"),
+            column(&fixture.run_as(&viewer, "job list --org acme -o json").json(), "kind"),
             ["redrive"; 3]
         );
-        office.run_as(&viewer, &format!("job show {backup}")).failed(5);
-        office.run("job show nonsense").failed(3);
+        fixture.run_as(&viewer, &format!("job show {backup}")).failed(5);
+        fixture.run("job show nonsense").failed(3);
     });
 }

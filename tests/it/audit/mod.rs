@@ -18,7 +18,7 @@ use crate::support::deliveries::text;
 use crate::support::{self, wait_for};
 
 /// Timeout for background work.
-const LIMIT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A running cluster and its clients.
 struct Fixture {
@@ -27,8 +27,8 @@ struct Fixture {
 }
 
 /// Runs a scenario on a prepared cluster.
-fn play(mut cluster: Cluster, scenario: impl AsyncFnOnce(Fixture)) {
-    let _alone = support::alone();
+fn run_scenario(mut cluster: Cluster, scenario: impl AsyncFnOnce(Fixture)) {
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         cluster.start_all();
         cluster.wait_ready().await;
@@ -62,7 +62,7 @@ impl Fixture {
 
     /// Polls a path until the response satisfies `is_wanted`, and returns the response.
     async fn until(&self, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
-        wait_for(path, LIMIT, || async {
+        wait_for(path, TIMEOUT, || async {
             let found = self.any.get_json(path).await?;
             if is_wanted(&found) { Ok(found) } else { Err(found.to_string()) }
         })

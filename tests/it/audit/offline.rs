@@ -39,7 +39,7 @@ fn the_vectors_verify_however_they_were_saved() {
 fn a_changed_truncated_or_rewritten_export_fails_and_reports_where() {
     let (key, other_key) = (of_checkpoint("public_key"), "ab".repeat(32));
     let kept = support::root().join("tests/fixtures/audit/chain.jsonl");
-    for (export, options, said) in [
+    for (export, options, expected) in [
         (CHAIN.replace("strict", "closed"), &[][..], "entry 3 was altered"),
         (CHAIN.replace("oidc", "saml"), &[], "entry 2 was altered"),
         (CHAIN.replace("delete_sink", "create_sink"), &[], "entry 2 was altered"),
@@ -54,6 +54,6 @@ fn a_changed_truncated_or_rewritten_export_fails_and_reports_where() {
         (String::new(), &[], "no entries"),
     ] {
         let stderr = verify(export, options).failed(1);
-        assert!(stderr.contains(said), "{said}: {stderr}");
+        assert!(stderr.contains(expected), "{expected}: {stderr}");
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{LIMIT, noise, play};
+use super::{TIMEOUT, random_text, run_scenario};
 use crate::support::deliveries::text;
 use crate::support::wait_for;
 use crate::support::webhook::Receiver;
@@ -36,30 +36,31 @@ pub(super) fn replayed(events: &[Value]) -> BTreeMap<String, Value> {
 
 #[test]
 fn a_new_sink_gets_each_document_and_continues_without_a_gap_when_the_leader_dies() {
-    play(3, async |mut scene| {
-        scene.any.patch("/cluster/settings", &json!({ "journal_retention_ms": 0 })).await;
-        let witness = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
-        scene.write(300, 1);
-        scene.write(300, 2);
-        scene.reaches(&witness, 600, 0).await;
+    run_scenario(3, async |mut fixture| {
+        fixture.any.patch("/cluster/settings", &json!({ "journal_retention_ms": 0 })).await;
+        let reference_sink =
+            fixture.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
+        fixture.write(300, 1);
+        fixture.write(300, 2);
+        fixture.wait_cursor(&reference_sink, 600, 0).await;
         let receiver = Receiver::start().await;
         receiver.hold_after(100);
-        let sink = scene.webhook(&receiver, "--from-snapshot");
-        scene
+        let sink = fixture.webhook(&receiver, "--from-snapshot");
+        fixture
             .until(&sink, "cursor", |cursor| {
                 cursor["acknowledged"].as_u64() > Some(0) && receiver.waiting() > 0
             })
             .await;
-        assert_eq!(scene.sink(&format!("status {sink}")).json()["catching_up"], true);
-        scene.write(150, 3);
-        scene.field.delete("sensors:299");
-        scene.reaches(&witness, 751, 0).await;
-        let leader = scene.cluster.leader().await;
-        scene.cluster.nodes[leader].kill();
+        assert_eq!(fixture.sink(&format!("status {sink}")).json()["catching_up"], true);
+        fixture.write(150, 3);
+        fixture.field.delete("sensors:299");
+        fixture.wait_cursor(&reference_sink, 751, 0).await;
+        let leader = fixture.cluster.leader().await;
+        fixture.cluster.nodes[leader].kill();
         receiver.release();
-        scene.reaches(&sink, 751, 0).await;
-        scene.write(50, 4);
-        scene.reaches(&sink, 801, 0).await;
+        fixture.wait_cursor(&sink, 751, 0).await;
+        fixture.write(50, 4);
+        fixture.wait_cursor(&sink, 801, 0).await;
         let value = |number| 2 + u64::from(number < 150) + u64::from(number < 50);
         let expected =
             (0..299).map(|number| (format!("sensors:{number}"), json!(value(number)))).collect();
@@ -69,21 +70,22 @@ fn a_new_sink_gets_each_document_and_continues_without_a_gap_when_the_leader_die
 
 #[test]
 fn a_rejected_snapshot_that_is_larger_than_a_command_becomes_a_dead_letter() {
-    play(1, async |scene| {
-        let witness = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
-        let poison = format!("poison {}", noise(1_200_000));
-        scene.write(3, 1);
-        scene.field.put("sensors:1", poison.as_str());
-        scene.reaches(&witness, 4, 0).await;
+    run_scenario(1, async |fixture| {
+        let reference_sink =
+            fixture.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
+        let poison = format!("poison {}", random_text(1_200_000));
+        fixture.write(3, 1);
+        fixture.field.put("sensors:1", poison.as_str());
+        fixture.wait_cursor(&reference_sink, 4, 0).await;
         let receiver = Receiver::start().await;
-        receiver.refuse(Some("poison"));
-        let sink = scene.webhook(&receiver, "--from-snapshot");
-        scene.reaches(&sink, 4, 1).await;
-        scene.write(3, 2);
-        scene.reaches(&sink, 7, 2).await;
-        receiver.refuse(None);
-        scene.sink(&format!("letters redrive {sink} --all")).json();
-        scene.reaches(&sink, 7, 0).await;
+        receiver.reject(Some("poison"));
+        let sink = fixture.webhook(&receiver, "--from-snapshot");
+        fixture.wait_cursor(&sink, 4, 1).await;
+        fixture.write(3, 2);
+        fixture.wait_cursor(&sink, 7, 2).await;
+        receiver.reject(None);
+        fixture.sink(&format!("letters redrive {sink} --all")).json();
+        fixture.wait_cursor(&sink, 7, 0).await;
         assert!(receiver.events().iter().any(|event| event["patches"]["value"] == poison));
         assert_eq!(replayed(&receiver.events()).into_values().collect::<Vec<_>>(), [2, 2, 2]);
     });
@@ -91,13 +93,13 @@ fn a_rejected_snapshot_that_is_larger_than_a_command_becomes_a_dead_letter() {
 
 #[test]
 fn a_seek_redelivers_or_skips_and_a_filter_selects_by_kind_and_key() {
-    play(1, async |scene| {
+    run_scenario(1, async |fixture| {
         let (receiver, filtered) = (Receiver::start().await, Receiver::start().await);
-        let sink = scene.webhook(&receiver, "--requests-max 1");
-        let deletions = scene.webhook(&filtered, "--kind Tombstone --key-prefix sensors:1");
+        let sink = fixture.webhook(&receiver, "--requests-max 1");
+        let deletions = fixture.webhook(&filtered, "--kind Tombstone --key-prefix sensors:1");
         for value in 1..=4 {
-            scene.write(1, value);
-            scene.reaches(&sink, value, 0).await;
+            fixture.write(1, value);
+            fixture.wait_cursor(&sink, value, 0).await;
         }
         let second = receiver.events()[1]["timestamp_ms"].clone();
         for (to, expected) in [
@@ -107,32 +109,35 @@ fn a_seek_redelivers_or_skips_and_a_filter_selects_by_kind_and_key() {
             (json!("snapshot"), &[4]),
         ] {
             let before = receiver.events().len();
-            scene.any.create(&format!("/orgs/acme/sinks/{sink}/seek"), &json!({ "to": to })).await;
-            scene.reaches(&sink, 4, 0).await;
+            fixture
+                .any
+                .create(&format!("/orgs/acme/sinks/{sink}/seek"), &json!({ "to": to }))
+                .await;
+            fixture.wait_cursor(&sink, 4, 0).await;
             let again: Vec<_> =
                 receiver.events()[before..].iter().map(|event| event["sequence"].clone()).collect();
             assert_eq!(again, expected, "{to}");
         }
-        assert!(scene.sink(&format!("seek {sink} --sequence 99")).failed(4).contains("1 to 5"));
+        assert!(fixture.sink(&format!("seek {sink} --sequence 99")).failed(4).contains("1 to 5"));
 
-        scene.sink(&format!("pause {sink}")).json();
-        wait_for("the sink's worker to stop", LIMIT, || async {
-            let metrics = scene.any.get("/metrics").await?.body;
+        fixture.sink(&format!("pause {sink}")).json();
+        wait_for("the sink's worker to stop", TIMEOUT, || async {
+            let metrics = fixture.any.get("/metrics").await?.body;
             let cursor = metrics
                 .lines()
                 .find(|line| line.starts_with("peat_cdc_cursor") && line.contains(&sink));
             cursor.map_or(Ok(()), |line| Err(line.to_owned()))
         })
         .await;
-        scene.write(2, 5);
-        scene.reaches(&deletions, 6, 0).await;
-        scene.sink(&format!("seek {sink} --to end")).json();
-        scene.sink(&format!("resume {sink}")).json();
+        fixture.write(2, 5);
+        fixture.wait_cursor(&deletions, 6, 0).await;
+        fixture.sink(&format!("seek {sink} --to end")).json();
+        fixture.sink(&format!("resume {sink}")).json();
         let before = receiver.events().len();
-        scene.field.delete("sensors:0");
-        scene.field.delete("sensors:1");
-        scene.reaches(&sink, 8, 0).await;
-        scene.reaches(&deletions, 8, 0).await;
+        fixture.field.delete("sensors:0");
+        fixture.field.delete("sensors:1");
+        fixture.wait_cursor(&sink, 8, 0).await;
+        fixture.wait_cursor(&deletions, 8, 0).await;
         assert_eq!(receiver.events().len(), before + 2);
         let chosen: Vec<_> = filtered
             .events()

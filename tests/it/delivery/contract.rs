@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::{Fixture, LIMIT, noise, play};
+use super::{Fixture, TIMEOUT, random_text, run_scenario};
 use crate::support::deliveries::{check_sink, file_lines, text};
 use crate::support::sink_servers::{Kind, Server};
 use crate::support::wait_for;
@@ -22,7 +22,7 @@ enum Target {
 }
 
 impl Target {
-    fn go_down(&mut self) {
+    fn stop(&mut self) {
         match self {
             Target::Server(server) => server.kill(),
             Target::Webhook(receiver) => receiver.fail(Some(StatusCode::FORBIDDEN)),
@@ -31,11 +31,11 @@ impl Target {
 
     /// Makes the target reject the poison event, as Kafka and NATS do by default. Returns text that its error
     /// contains.
-    fn become_strict(&self) -> &'static str {
+    fn reject_poison(&self) -> &'static str {
         let server = match self {
             Target::Server(server) => server,
             Target::Webhook(receiver) => {
-                receiver.refuse(Some("poison"));
+                receiver.reject(Some("poison"));
                 return "422";
             }
         };
@@ -43,22 +43,22 @@ impl Target {
             Kind::Kafka => "max.message.bytes",
             Kind::Nats => "max payload",
             Kind::Redis => {
-                server.ask(&["CONFIG", "SET", "proto-max-bulk-len", "1mb"]);
+                server.query(&["CONFIG", "SET", "proto-max-bulk-len", "1mb"]);
                 "proto-max-bulk-len"
             }
             Kind::Postgres => {
-                server.ask(&["ALTER TABLE peat.events ADD CONSTRAINT small CHECK (length(patches::text) < 1000)"]);
+                server.query(&["ALTER TABLE peat.events ADD CONSTRAINT small CHECK (length(patches::text) < 1000)"]);
                 "small"
             }
         }
     }
 
     /// Restores the target, reconfigured to accept the poison event.
-    async fn come_back(&mut self) {
+    async fn restore(&mut self) {
         let server = match self {
             Target::Server(server) => server,
             Target::Webhook(receiver) => {
-                receiver.refuse(None);
+                receiver.reject(None);
                 return receiver.fail(None);
             }
         };
@@ -69,7 +69,7 @@ impl Target {
         }
         server.restart().await;
         if server.kind == Kind::Postgres {
-            server.ask(&["ALTER TABLE peat.events DROP CONSTRAINT small"]);
+            server.query(&["ALTER TABLE peat.events DROP CONSTRAINT small"]);
         }
     }
 
@@ -87,125 +87,125 @@ type Sinks = [(String, Target)];
 
 #[test]
 fn every_kind_of_sink_keeps_the_contract() {
-    play(3, async |scene| {
-        let file = scene.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
-        let mut sinks = create_all(&scene).await;
-        scene.write(DOCUMENTS, 1);
-        all_reach(&scene, &sinks, DOCUMENTS, 0).await;
-        poison_holds_up_its_document_only(&scene, &sinks).await;
-        an_outage_of_a_minute_is_shown_and_waited_for(&scene, &mut sinks).await;
+    run_scenario(3, async |fixture| {
+        let file = fixture.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
+        let mut sinks = create_all(&fixture).await;
+        fixture.write(DOCUMENTS, 1);
+        wait_all_cursors(&fixture, &sinks, DOCUMENTS, 0).await;
+        a_poison_event_blocks_only_its_document(&fixture, &sinks).await;
+        an_outage_of_a_minute_is_shown_and_waited_for(&fixture, &mut sinks).await;
         for (sink, _) in &sinks {
-            scene.sink(&format!("pause {sink}")).json();
-            scene.becomes(sink, "paused").await;
+            fixture.sink(&format!("pause {sink}")).json();
+            fixture.wait_state(sink, "paused").await;
         }
-        scene.write(DOCUMENTS, 4);
+        fixture.write(DOCUMENTS, 4);
         for (sink, _) in &sinks {
-            scene.sink(&format!("resume {sink}")).json();
+            fixture.sink(&format!("resume {sink}")).json();
             assert_eq!(
-                scene.sink(&format!("dead-letters redrive {sink} --all")).json()["letters"],
+                fixture.sink(&format!("dead-letters redrive {sink} --all")).json()["letters"],
                 1
             );
         }
-        all_reach(&scene, &sinks, 4 * DOCUMENTS + 1, 0).await;
-        scene.reaches(&file, 4 * DOCUMENTS + 1, 0).await;
+        wait_all_cursors(&fixture, &sinks, 4 * DOCUMENTS + 1, 0).await;
+        fixture.wait_cursor(&file, 4 * DOCUMENTS + 1, 0).await;
 
-        let journal = scene.any.journal("acme").await;
+        let journal = fixture.any.journal("acme").await;
         let expected = journal
             .iter()
             .map(|event| (text(event, "event_id"), text(event, "document_id")))
             .collect();
-        check_sink("file", &file_lines(&scene.cluster.sinks), &expected, &mut BTreeMap::new());
+        check_sink("file", &file_lines(&fixture.cluster.sinks), &expected, &mut BTreeMap::new());
         for (sink, target) in &sinks {
-            scene.becomes(sink, "running").await;
+            fixture.wait_state(sink, "running").await;
             check_sink(sink, &target.events().await, &expected, &mut BTreeMap::new());
-            assert_eq!(scene.sink(&format!("test {sink}")).json()["delivered"], true);
+            assert_eq!(fixture.sink(&format!("test {sink}")).json()["delivered"], true);
             let last: Value = serde_json::from_slice(&target.events().await.pop().expect("events"))
                 .expect("JSON");
             assert_eq!(last["kind"], "test");
             if let Target::Server(server) = target {
-                brokers_take_the_audit_log_too(&scene, server).await;
+                brokers_also_receive_the_audit_log(&fixture, server).await;
             }
         }
     });
 }
 
-async fn brokers_take_the_audit_log_too(scene: &Fixture, server: &Server) {
+async fn brokers_also_receive_the_audit_log(fixture: &Fixture, server: &Server) {
     let path = "/orgs/acme/audit/forwarding";
     let mut body = json!({ "sink_type": server.kind.sink_type(server.port) });
     if server.kind == Kind::Kafka {
         body["sink_type"]["Kafka"]["topic"] = "peat.field".into();
     }
-    let answer = scene.any.send(Method::PUT, path, Some(&body), &[]).await.expect("a response");
+    let response = fixture.any.send(Method::PUT, path, Some(&body), &[]).await.expect("a response");
     if server.kind == Kind::Postgres {
-        return assert_eq!(answer.json()["code"], "invalid_sink_type");
+        return assert_eq!(response.json()["code"], "invalid_sink_type");
     }
-    let newest = scene.any.read("/orgs/acme/audit?limit=1").await[0].take();
-    wait_for("the newest audit entry in the broker", LIMIT, || async {
+    let newest = fixture.any.read("/orgs/acme/audit?limit=1").await[0].take();
+    wait_for("the newest audit entry in the broker", TIMEOUT, || async {
         let is_newest = |event: &Vec<u8>| {
             serde_json::from_slice(event).is_ok_and(|event: Value| event == newest)
         };
         if server.events().await.iter().any(is_newest) {
             Ok(())
         } else {
-            Err(scene.any.get_json(path).await)
+            Err(fixture.any.get_json(path).await)
         }
     })
     .await;
-    scene.any.send(Method::DELETE, path, None, &[]).await.expect("a response");
+    fixture.any.send(Method::DELETE, path, None, &[]).await.expect("a response");
 }
 
-async fn create_all(scene: &Fixture) -> Vec<(String, Target)> {
+async fn create_all(fixture: &Fixture) -> Vec<(String, Target)> {
     let mut sinks = Vec::new();
     for options in ["", "--batch-max 100"] {
         let receiver = Receiver::start().await;
-        sinks.push((scene.webhook(&receiver, options), Target::Webhook(receiver)));
+        sinks.push((fixture.webhook(&receiver, options), Target::Webhook(receiver)));
     }
     for kind in Kind::ALL {
         let settings = if kind == Kind::Redis { "appendfsync always" } else { "" };
         let Some(server) = Server::prepare(kind).started(settings).await else { continue };
         sinks.push((
-            scene.create(json!({ "sink_type": kind.sink_type(server.port) })).await,
+            fixture.create(json!({ "sink_type": kind.sink_type(server.port) })).await,
             Target::Server(server),
         ));
     }
     sinks
 }
 
-async fn all_reach(scene: &Fixture, sinks: &Sinks, sequence: u64, letters: u64) {
+async fn wait_all_cursors(fixture: &Fixture, sinks: &Sinks, sequence: u64, dead_letters: u64) {
     for (sink, _) in sinks {
-        scene.reaches(sink, sequence, letters).await;
+        fixture.wait_cursor(sink, sequence, dead_letters).await;
     }
 }
 
-async fn poison_holds_up_its_document_only(scene: &Fixture, sinks: &Sinks) {
-    let reasons: Vec<_> = sinks.iter().map(|(_, target)| target.become_strict()).collect();
-    scene.field.put("sensors:7", format!("poison {}", noise(POISON_BYTES)));
-    scene.write(DOCUMENTS, 2);
-    all_reach(scene, sinks, 2 * DOCUMENTS + 1, 2).await;
+async fn a_poison_event_blocks_only_its_document(fixture: &Fixture, sinks: &Sinks) {
+    let reasons: Vec<_> = sinks.iter().map(|(_, target)| target.reject_poison()).collect();
+    fixture.field.put("sensors:7", format!("poison {}", random_text(POISON_BYTES)));
+    fixture.write(DOCUMENTS, 2);
+    wait_all_cursors(fixture, sinks, 2 * DOCUMENTS + 1, 2).await;
     for ((sink, _), reason) in sinks.iter().zip(reasons) {
-        let status = scene.becomes(sink, "refusing").await;
+        let status = fixture.wait_state(sink, "refusing").await;
         assert!(text(&status, "reason").contains(reason), "{status}");
         assert_eq!([&status["refused_letters"], &status["documents_waiting"]], [1, 1]);
     }
 }
 
-async fn an_outage_of_a_minute_is_shown_and_waited_for(scene: &Fixture, sinks: &mut Sinks) {
-    sinks.iter_mut().for_each(|(_, target)| target.go_down());
-    scene.write(DOCUMENTS, 3);
+async fn an_outage_of_a_minute_is_shown_and_waited_for(fixture: &Fixture, sinks: &mut Sinks) {
+    sinks.iter_mut().for_each(|(_, target)| target.stop());
+    fixture.write(DOCUMENTS, 3);
     for (sink, _) in &*sinks {
-        scene.sink(&format!("test {sink}")).failed(1);
+        fixture.sink(&format!("test {sink}")).failed(1);
     }
     for (sink, _) in &*sinks {
-        let status = scene
+        let status = fixture
             .until(sink, "status", |status| status["behind_seconds"].as_u64() >= Some(60))
             .await;
         println!("during the outage: {}", status["reason"]);
         assert_eq!(status["state"], "waiting", "{status}");
         assert!(status["since"].as_u64() < status["next_try_at"].as_u64(), "{status}");
-        assert_eq!(scene.sink(&format!("attempts {sink}")).json()[0]["delivered"], false);
+        assert_eq!(fixture.sink(&format!("attempts {sink}")).json()[0]["delivered"], false);
     }
     for (_, target) in &mut *sinks {
-        target.come_back().await;
+        target.restore().await;
     }
-    all_reach(scene, sinks, 3 * DOCUMENTS + 1, 3).await;
+    wait_all_cursors(fixture, sinks, 3 * DOCUMENTS + 1, 3).await;
 }

@@ -17,21 +17,21 @@ use crate::support::{self, cli, wait_for};
 const CHANGES: usize = 15_000;
 const DOCUMENTS: usize = 100;
 /// Timeout for delivery.
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// The journal fits only some of the changes, so a stalled sink would block the mesh.
 const JOURNAL_BYTES: u64 = 1 << 20;
 
-async fn letters(any: &Api, sink: &str) -> Vec<Value> {
+async fn dead_letters(any: &Api, sink: &str) -> Vec<Value> {
     let path = format!("/orgs/acme/sinks/{sink}/dead-letters?limit=1000");
     any.read(&path).await.as_array().expect("a list").clone()
 }
 
 #[test]
 fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let receiver = Receiver::start().await;
-        receiver.refuse(Some("sensors:unit-0-7\""));
+        receiver.reject(Some("sensors:unit-0-7\""));
         let cluster = Cluster::start(3).await;
         let any = cluster.any();
         let mut field = DeviceFleet::start(&any, 1, CHANGES, DOCUMENTS).await;
@@ -40,11 +40,11 @@ fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
         let sinks = create_file_and_webhook(&any, &receiver).await;
         let webhook = &sinks["webhook"];
         field.begin_writing();
-        let truth = field.finish_writing().await;
-        let at_the_end = async |what: &str, refused: usize| {
-            wait_for(what, LIMIT, || async {
+        let expected_changes = field.finish_writing().await;
+        let at_the_end = async |what: &str, rejected: usize| {
+            wait_for(what, TIMEOUT, || async {
                 let cursor = any.get_json(&format!("/orgs/acme/sinks/{webhook}/cursor")).await?;
-                let expected = (json!(CHANGES), json!(refused));
+                let expected = (json!(CHANGES), json!(rejected));
                 let found = (cursor["acknowledged"].clone(), cursor["dead_letters"].clone());
                 if found == expected {
                     Ok(())
@@ -54,9 +54,9 @@ fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
             })
             .await;
         };
-        let refused = CHANGES / DOCUMENTS;
-        at_the_end("all but one document is delivered", refused).await;
-        let first = letters(&any, webhook).await.remove(0);
+        let rejected = CHANGES / DOCUMENTS;
+        at_the_end("all but one document is delivered", rejected).await;
+        let first = dead_letters(&any, webhook).await.remove(0);
         assert_eq!((&first["state"], &first["attempts"]), (&json!("refused"), &json!(1)));
         assert!(text(&first, "answer").contains("422"), "{first}");
         let opened = format!("/orgs/acme/sinks/{webhook}/dead-letters/{}", first["sequence"]);
@@ -69,12 +69,12 @@ fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
         let path = format!("/orgs/acme/sinks/{webhook}/dead-letters/redrive");
         let all = json!({ "which": { "all": true } });
         assert_eq!(any.create(&path, &all).await, json!({ "letters": 1 }));
-        wait_for("it is rejected again", LIMIT, || async {
+        wait_for("it is rejected again", TIMEOUT, || async {
             let again = any.get_json(&opened).await?;
             if again["attempts"] == 2 { Ok(()) } else { Err(again.to_string()) }
         })
         .await;
-        receiver.refuse(None);
+        receiver.reject(None);
         assert_eq!(any.create(&path, &all).await, json!({ "letters": 1 }));
         let leader = cluster.leader().await;
         cluster.nodes[leader].freeze();
@@ -88,24 +88,24 @@ fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
             .map(|body| serde_json::from_slice::<Value>(body).expect("JSON"))
             .map(|event| (text(&event, "event_id"), text(&event, "document_id")))
             .collect();
-        assert_eq!(expected.len(), truth.changes());
+        assert_eq!(expected.len(), expected_changes.changes());
         check_sink("webhook", &deliveries, &expected, &mut BTreeMap::new());
     });
 }
 
 #[test]
 fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let receiver = Receiver::start().await;
-        receiver.refuse(Some("sensors:unit-0-"));
+        receiver.reject(Some("sensors:unit-0-"));
         let cluster = Cluster::start(1).await;
         let any = cluster.any();
         let mut field = DeviceFleet::start(&any, 1, 6, 3).await;
         let sinks = create_file_and_webhook(&any, &receiver).await;
         let webhook = &sinks["webhook"];
         field.begin_writing();
-        wait_for("everything is rejected", LIMIT, || async {
+        wait_for("everything is rejected", TIMEOUT, || async {
             let found = any.get_json(&format!("/orgs/acme/sinks/{webhook}/cursor")).await?;
             if found["dead_letters"] == 6 { Ok(()) } else { Err(found.to_string()) }
         })
@@ -134,10 +134,11 @@ fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
         );
         assert_eq!(counted(&format!("sink dead-letters discard SINK {sequence} --reason gone")), 1);
         // The event queued after the discarded one is attempted next, and is also rejected.
-        wait_for("the next one is rejected", LIMIT, || async {
-            let found = letters(&any, webhook).await;
-            let refused = found.iter().filter(|letter| letter["state"] == "refused").count();
-            if (found.len(), refused) == (5, 3) { Ok(()) } else { Err(format!("{found:?}")) }
+        wait_for("the next one is rejected", TIMEOUT, || async {
+            let found = dead_letters(&any, webhook).await;
+            let rejected =
+                found.iter().filter(|dead_letter| dead_letter["state"] == "refused").count();
+            if (found.len(), rejected) == (5, 3) { Ok(()) } else { Err(format!("{found:?}")) }
         })
         .await;
         assert_eq!(counted("sink dead-letters discard SINK --all --reason over"), 5);

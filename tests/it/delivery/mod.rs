@@ -20,7 +20,7 @@ use crate::support::webhook::Receiver;
 use crate::support::{self, cli, wait_for};
 
 /// Timeout for delivery.
-const LIMIT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const SIGNING_SECRET: &str = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz";
 
 /// A cluster with the organization acme and one device.
@@ -31,18 +31,18 @@ struct Fixture {
 }
 
 /// Runs a scenario with the given number of gateway nodes.
-fn play(nodes: usize, scenario: impl AsyncFnOnce(Fixture)) {
-    play_paced(nodes, Pacing::Stock, scenario);
+fn run_scenario(nodes: usize, scenario: impl AsyncFnOnce(Fixture)) {
+    run_paced(nodes, Pacing::Stock, scenario);
 }
 
 /// Runs a scenario that writes more than 100 documents per second. A stock device would drop the excess and
 /// resend it 5 to 30 s later, and that delay is irrelevant to sinks.
-fn play_in_bursts(nodes: usize, scenario: impl AsyncFnOnce(Fixture)) {
-    play_paced(nodes, Pacing::Unlimited, scenario);
+fn run_in_bursts(nodes: usize, scenario: impl AsyncFnOnce(Fixture)) {
+    run_paced(nodes, Pacing::Unlimited, scenario);
 }
 
-fn play_paced(nodes: usize, pacing: Pacing, scenario: impl AsyncFnOnce(Fixture)) {
-    let _alone = support::alone();
+fn run_paced(nodes: usize, pacing: Pacing, scenario: impl AsyncFnOnce(Fixture)) {
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start(nodes).await;
         let any = cluster.any();
@@ -90,7 +90,7 @@ impl Fixture {
 
     /// Polls a sink's subresource (`status`, `cursor`, `attempts`) until it satisfies `is_wanted`, and returns it.
     async fn until(&self, sink: &str, part: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
-        wait_for(&format!("the {part} of {sink}"), LIMIT, || async {
+        wait_for(&format!("the {part} of {sink}"), TIMEOUT, || async {
             let found = self.any.get_json(&format!("/orgs/acme/sinks/{sink}/{part}")).await?;
             if is_wanted(&found) {
                 return Ok(found);
@@ -104,14 +104,14 @@ impl Fixture {
     }
 
     /// Waits until a sink is in a state, and returns its status.
-    async fn becomes(&self, sink: &str, state: &str) -> Value {
+    async fn wait_state(&self, sink: &str, state: &str) -> Value {
         self.until(sink, "status", |status| status["state"] == state).await
     }
 
-    /// Waits until a sink has acknowledged up to `sequence` and has exactly `letters` dead letters.
-    async fn reaches(&self, sink: &str, sequence: u64, letters: u64) {
+    /// Waits until a sink has acknowledged up to `sequence` and has exactly `dead_letters` dead letters.
+    async fn wait_cursor(&self, sink: &str, sequence: u64, dead_letters: u64) {
         self.until(sink, "cursor", |cursor| {
-            cursor["acknowledged"] == sequence && cursor["dead_letters"] == letters
+            cursor["acknowledged"] == sequence && cursor["dead_letters"] == dead_letters
         })
         .await;
     }
@@ -124,7 +124,7 @@ impl Fixture {
 }
 
 /// Returns random text that compresses poorly.
-fn noise(bytes: usize) -> String {
+fn random_text(bytes: usize) -> String {
     let mut random = vec![0; bytes / 2];
     getrandom::fill(&mut random).expect("randomness");
     hex::encode(random)

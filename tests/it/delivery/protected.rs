@@ -8,7 +8,7 @@ use rustls::server::WebPkiClientVerifier;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Fixture, SIGNING_SECRET, play};
+use super::{Fixture, SIGNING_SECRET, run_scenario};
 use crate::support::certificates::TestCa;
 use crate::support::deliveries::text;
 use crate::support::ports;
@@ -68,7 +68,7 @@ async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> 
     };
     let server = server.started(&settings).await?;
     if kind == Kind::Postgres {
-        server.ask(&[&format!(
+        server.query(&[&format!(
             "CREATE USER peat PASSWORD '{PASSWORD}'; CREATE SCHEMA AUTHORIZATION peat"
         )]);
     }
@@ -105,23 +105,24 @@ async fn behind_tls(receiver: &Receiver, authority: &TestCa) -> String {
 
 /// Delivers with the right credentials, and fails with each wrong variant; returns all of the
 /// gateway's output.
-async fn try_out(
-    scene: &Fixture,
+async fn exercise_sink(
+    fixture: &Fixture,
     authority: &TestCa,
     sink: &str,
     [right, wrong]: [String; 2],
 ) -> String {
     let own = authority.sign(2100);
     // Add a BOM and CRLF line endings, like a Windows editor.
-    let saved =
-        |name: &str, pem: &str| scene.file(name, &format!("\u{feff}{}", pem.replace('\n', "\r\n")));
+    let saved = |name: &str, pem: &str| {
+        fixture.file(name, &format!("\u{feff}{}", pem.replace('\n', "\r\n")))
+    };
     let identity = format!(
         "--client-certificate {} --client-key {}",
         saved("cert", &own.cert),
         saved("key", &own.key)
     );
     let create = |login: &str, ca: &str, more: &str| {
-        scene.sink(&format!(
+        fixture.sink(&format!(
             "create {sink} --credentials-file {} --server-ca {} {more}",
             saved("login", login),
             saved("ca", ca)
@@ -131,53 +132,54 @@ async fn try_out(
         &create(&right, &authority.pem, &format!("{identity} --from-earliest")).json(),
         "sink_id",
     );
-    scene.reaches(&id, 1, 0).await;
+    fixture.wait_cursor(&id, 1, 0).await;
     let tested = format!("{identity} --test");
-    let refusals = [
+    let rejections = [
         create(&wrong, &authority.pem, &tested).failed(1),
         create(&right, &TestCa::new("another").pem, &tested).failed(1),
         create(&right, &authority.pem, "--test").failed(1),
     ];
-    println!("{sink}:\n{}", refusals.concat());
+    println!("{sink}:\n{}", rejections.concat());
     assert!(
-        ["auth", "password"].iter().any(|word| refusals[0].contains(word))
-            && refusals[1].contains("certificate"),
-        "{refusals:?}"
+        ["auth", "password"].iter().any(|word| rejections[0].contains(word))
+            && rejections[1].contains("certificate"),
+        "{rejections:?}"
     );
-    let said = ["get", "status", "attempts", "test"]
-        .map(|verb| scene.sink(&format!("{verb} {id}")).json().to_string());
-    scene.sink(&format!("delete {id}"));
-    refusals.concat() + &said.concat()
+    let output = ["get", "status", "attempts", "test"]
+        .map(|verb| fixture.sink(&format!("{verb} {id}")).json().to_string());
+    fixture.sink(&format!("delete {id}"));
+    rejections.concat() + &output.concat()
 }
 
 #[test]
 fn every_kind_of_sink_verifies_its_server_signs_in_and_never_shows_its_credentials() {
-    play(1, async |scene| {
+    run_scenario(1, async |fixture| {
         let (authority, receiver) = (TestCa::new("sinks"), Receiver::start().await);
-        scene.write(1, 1);
+        fixture.write(1, 1);
         receiver.trust(SIGNING_SECRET);
         let webhook = format!("--webhook {}", behind_tls(&receiver, &authority).await);
         let logins =
             [json!({ "signing_secret": SIGNING_SECRET, "bearer_token": PASSWORD }), json!({})];
-        let mut said =
-            try_out(&scene, &authority, &webhook, logins.map(|login| login.to_string())).await;
+        let mut output =
+            exercise_sink(&fixture, &authority, &webhook, logins.map(|login| login.to_string()))
+                .await;
         for kind in Kind::ALL {
             let Some((_server, sinks)) = start(kind, &authority).await else { continue };
             for sink in sinks {
                 let logins = [PASSWORD, WRONG_PASSWORD]
                     .map(|password| json!({ "user": "peat", "password": password }).to_string());
-                said += &try_out(&scene, &authority, &sink, logins).await;
+                output += &exercise_sink(&fixture, &authority, &sink, logins).await;
             }
         }
-        assert_eq!(scene.sink("list").json(), json!([]), "a sink whose test failed was saved");
-        said += &scene
+        assert_eq!(fixture.sink("list").json(), json!([]), "a sink whose test failed was saved");
+        output += &fixture
             .sink(&format!(
                 "create --postgres postgres://peat:{PASSWORD}@127.0.0.1:{}/d",
                 ports::free()
             ))
             .json()
             .to_string();
-        said += &std::fs::read_to_string(&scene.cluster.nodes[0].log).expect("the log");
-        assert!(!said.contains("c4nary") && !said.contains("PRIVATE KEY"), "{said}");
+        output += &std::fs::read_to_string(&fixture.cluster.nodes[0].log).expect("the log");
+        assert!(!output.contains("c4nary") && !output.contains("PRIVATE KEY"), "{output}");
     });
 }

@@ -7,7 +7,7 @@ use fastrand::Rng;
 use reqwest::Method;
 use serde_json::json;
 
-use super::{LIMIT, finish, hold, own, scenario, start};
+use super::{TIMEOUT, finish, hold, scenario, start, status_of};
 use crate::support::cluster::Cluster;
 use crate::support::net::Network;
 use crate::support::random::seeded_rng;
@@ -43,19 +43,19 @@ async fn one_cluster_after_healing(network: &Network, mut cluster: Cluster, rng:
 }
 
 #[test]
-fn halves_that_do_not_see_each_other_at_first_start_make_one_cluster_later() {
-    let test = "halves_that_do_not_see_each_other_at_first_start_make_one_cluster_later";
+fn nodes_partitioned_at_first_start_form_one_cluster_after_healing() {
+    let test = "nodes_partitioned_at_first_start_form_one_cluster_after_healing";
     scenario(&format!("{}::{test}", module_path!()), 4, |network| async move {
         let mut rng = seeded_rng(test);
         let cluster = Cluster::prepare_in(&network);
-        network.part(&[1, 2], &[3, 4]);
+        network.partition(&[1, 2], &[3, 4]);
         one_cluster_after_healing(&network, cluster, &mut rng).await;
     });
 }
 
 #[test]
-fn first_members_whose_lists_differ_make_one_cluster_or_none() {
-    let test = "first_members_whose_lists_differ_make_one_cluster_or_none";
+fn initial_members_with_different_peer_lists_form_at_most_one_cluster() {
+    let test = "initial_members_with_different_peer_lists_form_at_most_one_cluster";
     scenario(&format!("{}::{test}", module_path!()), 5, |network| async move {
         let mut cluster = Cluster::prepare_in(&network);
         let lists: [&[usize]; 5] = [&[1, 2, 3], &[1, 2, 3], &[3, 4, 5], &[3, 4, 5], &[3, 4, 5]];
@@ -65,15 +65,15 @@ fn first_members_whose_lists_differ_make_one_cluster_or_none() {
             node.set("PEAT_INITIAL_PEERS", &list.join(","));
         }
         cluster.start_all();
-        let mut most = 0;
+        let mut clusters_max = 0;
         let end = std::time::Instant::now() + Duration::from_secs(8);
         while std::time::Instant::now() < end {
             let ids = clusters(&cluster).await;
             assert!(ids.len() <= 1, "two clusters: {ids:?}");
-            most = most.max(ids.len());
+            clusters_max = clusters_max.max(ids.len());
             tokio::time::sleep(crate::support::POLL_INTERVAL).await;
         }
-        println!("clusters formed: {most}");
+        println!("clusters formed: {clusters_max}");
     });
 }
 
@@ -88,28 +88,28 @@ fn expect(cluster: &mut Cluster, count: usize) {
 }
 
 #[test]
-fn nodes_that_expect_more_than_answer_make_no_cluster_until_all_do() {
-    let test = "nodes_that_expect_more_than_answer_make_no_cluster_until_all_do";
+fn no_cluster_forms_until_all_expected_nodes_respond() {
+    let test = "no_cluster_forms_until_all_expected_nodes_respond";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let mut rng = seeded_rng(test);
         let mut cluster = Cluster::prepare_in(&network);
         expect(&mut cluster, 3);
         // One node is connected in only one direction, which counts as unreachable.
-        let deaf = rng.usize(1..4);
-        let others = (1..=3).filter(|node| *node != deaf);
-        network.cut(&others.map(|node| (node, deaf)).collect::<Vec<_>>());
+        let isolated = rng.usize(1..4);
+        let others = (1..=3).filter(|node| *node != isolated);
+        network.cut(&others.map(|node| (node, isolated)).collect::<Vec<_>>());
         one_cluster_after_healing(&network, cluster, &mut rng).await;
     });
 }
 
 #[test]
-fn more_new_nodes_than_expected_make_no_cluster() {
-    let test = "more_new_nodes_than_expected_make_no_cluster";
+fn more_new_nodes_than_expected_form_no_cluster() {
+    let test = "more_new_nodes_than_expected_form_no_cluster";
     scenario(&format!("{}::{test}", module_path!()), 4, |network| async move {
         let mut cluster = Cluster::prepare_in(&network);
         expect(&mut cluster, 2);
         // Each half has the expected number of nodes, and can't see that there are more.
-        network.part(&[1, 2], &[3, 4]);
+        network.partition(&[1, 2], &[3, 4]);
         cluster.start_all();
         hold(|| async {
             assert_eq!(clusters(&cluster).await, BTreeSet::new(), "a half formed a cluster");
@@ -120,8 +120,8 @@ fn more_new_nodes_than_expected_make_no_cluster() {
             assert_eq!(clusters(&cluster).await, BTreeSet::new(), "four formed a cluster of two");
         })
         .await;
-        wait_for("a node to exit because there are too many", LIMIT, || {
-            let ended = cluster.nodes.iter_mut().any(|node| node.has_ended());
+        wait_for("a node to exit because there are too many", TIMEOUT, || {
+            let ended = cluster.nodes.iter_mut().any(|node| node.has_exited());
             std::future::ready(if ended { Ok(()) } else { Err("all nodes are running") })
         })
         .await;
@@ -129,24 +129,24 @@ fn more_new_nodes_than_expected_make_no_cluster() {
 }
 
 #[test]
-fn a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost() {
-    let test = "a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost";
+fn a_node_with_a_wiped_disk_rejoins_as_a_new_member_and_nothing_is_lost() {
+    let test = "a_node_with_a_wiped_disk_rejoins_as_a_new_member_and_nothing_is_lost";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let mut rng = seeded_rng(test);
         let mut cluster = start(&network, |_| {}).await;
         let registers = Registers::start(&cluster, &mut rng).await;
-        registers.progress(100, LIMIT).await;
+        registers.progress(100, TIMEOUT).await;
         // This may be the bootstrap node, the first in the list, which must not form a second cluster.
         let wiped = rng.usize(1..4);
         println!("node {wiped} is wiped");
         let before = clusters(&cluster).await;
-        let old = own(&cluster, wiped).await.expect("it responds").id;
+        let old = status_of(&cluster, wiped).await.expect("it responds").id;
         cluster.nodes[wiped - 1].kill();
         std::fs::remove_dir_all(&cluster.nodes[wiped - 1].data).expect("the disk can be wiped");
         cluster.nodes[wiped - 1].start();
-        let stays = cluster.api(wiped % 3);
-        let new = wait_for("the new node as a learner", LIMIT, || async {
-            let seen = stays.get_json("/cluster").await?;
+        let survivor = cluster.api(wiped % 3);
+        let new = wait_for("the new node as a learner", TIMEOUT, || async {
+            let seen = survivor.get_json("/cluster").await?;
             let rows = seen["nodes"].as_array().ok_or("no nodes")?;
             let learner = rows.iter().find(|row| row["voter"] == false);
             let id = learner.and_then(|row| row["node_id"].as_str()).map(str::to_owned);
@@ -156,15 +156,15 @@ fn a_node_whose_disk_was_wiped_comes_back_as_a_new_one_and_nothing_is_lost() {
         assert_ne!(new, old, "it lost its votes and acks, so it must not be the same voter");
         let path = format!("/cluster/members/{new}/promote");
         let body = json!({ "replaces": old });
-        wait_for("its promotion", LIMIT, || async {
-            let answer = stays.send(Method::POST, &path, Some(&body), &[]).await?;
-            let seen = stays.get_json("/cluster").await?;
+        wait_for("its promotion", TIMEOUT, || async {
+            let response = survivor.send(Method::POST, &path, Some(&body), &[]).await?;
+            let seen = survivor.get_json("/cluster").await?;
             let rows = seen["nodes"].as_array().ok_or("no nodes")?;
             let voters = rows.iter().filter(|row| row["voter"] == true);
             let ids: Vec<_> = voters.filter_map(|row| row["node_id"].as_str()).collect();
             let done =
                 ids.len() == 3 && ids.contains(&new.as_str()) && !ids.contains(&old.as_str());
-            if done && rows.len() == 3 { Ok(()) } else { Err(format!("{answer:?} {seen}")) }
+            if done && rows.len() == 3 { Ok(()) } else { Err(format!("{response:?} {seen}")) }
         })
         .await;
         cluster.wait_ready().await;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{LIMIT, finish, leader_of, other, own, scenario, start};
+use super::{TIMEOUT, finish, leader_of, other, scenario, start, status_of};
 use crate::support::api::{Api, WriteOutcome};
 use crate::support::cluster::Cluster;
 use crate::support::random::seeded_rng;
@@ -21,13 +21,13 @@ const SNAPSHOT_ENTRIES: u64 = 200;
 /// Writers that fill the log.
 const FILLERS: usize = 64;
 /// Number of times the follower is killed while catching up.
-const DEATHS: u64 = 4;
+const KILLS: u64 = 4;
 /// System calls with which an installation modifies the disk.
 const CALLS: [&str; 4] = ["fdatasync", "fsync", "unlink", "rename"];
 
 #[test]
-fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
-    let test = "a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end";
+fn a_follower_killed_while_installing_a_snapshot_eventually_catches_up() {
+    let test = "a_follower_killed_while_installing_a_snapshot_eventually_catches_up";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let mut rng = seeded_rng(test);
         let mut cluster = start(&network, |cluster| {
@@ -36,42 +36,42 @@ fn a_follower_that_dies_while_it_installs_a_snapshot_gets_there_in_the_end() {
         })
         .await;
         let (leader, _) = leader_of(&cluster, &[1, 2, 3]).await;
-        let away = other(&network, leader, &mut rng);
-        let behind = own(&cluster, away).await.expect("it responds").applied;
-        cluster.nodes[away - 1].kill();
-        let running: Vec<_> = (1..=3).filter(|node| *node != away).collect();
+        let lagging = other(&network, leader, &mut rng);
+        let behind = status_of(&cluster, lagging).await.expect("it responds").applied;
+        cluster.nodes[lagging - 1].kill();
+        let running: Vec<_> = (1..=3).filter(|node| *node != lagging).collect();
         let api = Api::new(running.iter().map(|node| cluster.nodes[node - 1].url()).collect());
         fill(&api, ENTRIES_KEPT + 5 * SNAPSHOT_ENTRIES).await;
         let registers = Registers::start(&cluster, &mut rng).await;
 
-        let through = cluster.nodes[away - 1].through.clone();
-        for _ in 0..DEATHS {
+        let wrapper = cluster.nodes[lagging - 1].wrapper.clone();
+        for _ in 0..KILLS {
             let call = CALLS[rng.usize(0..CALLS.len())];
             let when = rng.u64(1..12);
-            let probe = cluster.nodes[away - 1].data.with_extension("strace");
+            let probe = cluster.nodes[lagging - 1].data.with_extension("strace");
             let inject = format!("inject={call}:signal=SIGKILL:when={when}");
             let strace = ["strace", "-D", "-f", "-qq", "-o"].map(str::to_owned);
             let rest = ["-e".to_owned(), format!("trace={call}"), "-e".to_owned(), inject];
             let strace = strace.into_iter().chain([probe.display().to_string()]).chain(rest);
-            cluster.nodes[away - 1].through = through.iter().cloned().chain(strace).collect();
-            cluster.nodes[away - 1].start();
+            cluster.nodes[lagging - 1].wrapper = wrapper.iter().cloned().chain(strace).collect();
+            cluster.nodes[lagging - 1].start();
             // The node dies at that call, or catches up with fewer such calls.
-            let died = died_or_caught_up(&mut cluster, away, &running).await;
+            let died = died_or_caught_up(&mut cluster, lagging, &running).await;
             println!("killed at {call} {when}: {died}");
-            cluster.nodes[away - 1].kill();
+            cluster.nodes[lagging - 1].kill();
         }
-        cluster.nodes[away - 1].through = through;
-        cluster.nodes[away - 1].start();
+        cluster.nodes[lagging - 1].wrapper = wrapper;
+        cluster.nodes[lagging - 1].start();
         cluster.wait_ready().await;
-        registers.progress(50, LIMIT).await;
-        let now = own(&cluster, away).await.expect("it responds").applied;
+        registers.progress(50, TIMEOUT).await;
+        let now = status_of(&cluster, lagging).await.expect("it responds").applied;
         assert!(now > behind + ENTRIES_KEPT, "it is at {now} and was at {behind}");
         finish(&cluster, registers).await;
-        let log = std::fs::read_to_string(&cluster.nodes[away - 1].log).expect("its log");
-        assert!(!log.contains("panicked"), "{}", cluster.nodes[away - 1].log_tail());
+        let log = std::fs::read_to_string(&cluster.nodes[lagging - 1].log).expect("its log");
+        assert!(!log.contains("panicked"), "{}", cluster.nodes[lagging - 1].log_tail());
         // The node may be writing a snapshot right now, so wait. A file left by a crash would never disappear.
-        wait_for("no unfinished snapshot", LIMIT, || async {
-            let left = unfinished(&cluster.nodes[away - 1].data);
+        wait_for("no unfinished snapshot", TIMEOUT, || async {
+            let left = unfinished(&cluster.nodes[lagging - 1].data);
             if left.is_empty() { Ok(()) } else { Err(left) }
         })
         .await;
@@ -107,13 +107,13 @@ async fn fill(api: &Api, entries: u64) {
 
 /// Waits until the node has died, or has reached the other nodes' index as of this call.
 async fn died_or_caught_up(cluster: &mut Cluster, node: usize, others: &[usize]) -> bool {
-    let goal = own(cluster, others[0]).await.map_or(0, |own| own.applied);
+    let goal = status_of(cluster, others[0]).await.map_or(0, |status| status.applied);
     let start = std::time::Instant::now();
     while start.elapsed() < Duration::from_secs(60) {
-        if cluster.nodes[node - 1].has_ended() {
+        if cluster.nodes[node - 1].has_exited() {
             return true;
         }
-        if own(cluster, node).await.is_ok_and(|own| own.applied >= goal) {
+        if status_of(cluster, node).await.is_ok_and(|status| status.applied >= goal) {
             return false;
         }
         tokio::time::sleep(crate::support::POLL_INTERVAL).await;

@@ -9,23 +9,23 @@ mod growth;
 mod install;
 mod partitions;
 mod restarts;
-mod zombie;
+mod stale_leader;
 
 use std::time::Duration;
 
 use fastrand::Rng;
 use serde_json::Value;
 
-use crate::support::cluster::{CALM_ELECTION_MS, Cluster};
+use crate::support::cluster::{Cluster, RELAXED_ELECTION_MS};
 use crate::support::history::Totals;
 use crate::support::net::{Network, scenario};
 use crate::support::registers::Registers;
 use crate::support::{POLL_INTERVAL, wait_for};
 
 /// Timeout for the cluster to make progress again, sized for a busy machine.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Duration of a fault that must have no effect: several election timeouts.
-const HOLD: Duration = Duration::from_millis(3 * CALM_ELECTION_MS.1);
+const HOLD: Duration = Duration::from_millis(3 * RELAXED_ELECTION_MS.1);
 
 /// Starts a node at each address of the network.
 async fn start(network: &Network, change: impl FnOnce(&mut Cluster)) -> Cluster {
@@ -47,7 +47,7 @@ struct NodeStatus {
 }
 
 /// Returns a node's own status. Nodes are numbered from 1.
-async fn own(cluster: &Cluster, node: usize) -> Result<NodeStatus, String> {
+async fn status_of(cluster: &Cluster, node: usize) -> Result<NodeStatus, String> {
     let url = cluster.nodes[node - 1].url();
     let seen = cluster.api(node - 1).get_json("/cluster").await?;
     let nodes = seen["nodes"].as_array().ok_or("no nodes")?;
@@ -64,33 +64,34 @@ async fn own(cluster: &Cluster, node: usize) -> Result<NodeStatus, String> {
 
 /// Waits for a leader that all of these nodes follow; returns its number and term.
 async fn leader_of(cluster: &Cluster, nodes: &[usize]) -> (usize, u64) {
-    wait_for(&format!("a leader of {nodes:?}"), LIMIT, || async {
+    wait_for(&format!("a leader of {nodes:?}"), TIMEOUT, || async {
         let mut seen = Vec::new();
         for node in nodes {
-            seen.push((*node, own(cluster, *node).await?));
+            seen.push((*node, status_of(cluster, *node).await?));
         }
-        let leads = seen.iter().find(|(_, own)| own.role == "leader");
+        let leads = seen.iter().find(|(_, status)| status.role == "leader");
         let agreed = leads.filter(|(_, leader)| {
-            seen.iter()
-                .all(|(_, own)| own.leader.as_ref() == Some(&leader.id) && own.term == leader.term)
+            seen.iter().all(|(_, status)| {
+                status.leader.as_ref() == Some(&leader.id) && status.term == leader.term
+            })
         });
-        agreed.map(|(node, own)| (*node, own.term)).ok_or_else(|| format!("{seen:?}"))
+        agreed.map(|(node, status)| (*node, status.term)).ok_or_else(|| format!("{seen:?}"))
     })
     .await
 }
 
 /// Repeats a check for the duration of [`HOLD`].
-async fn hold<F: Future<Output = ()>>(mut look: impl FnMut() -> F) {
+async fn hold<F: Future<Output = ()>>(mut check: impl FnMut() -> F) {
     let start = std::time::Instant::now();
     while start.elapsed() < HOLD {
-        look().await;
+        check().await;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// The final checks of every scenario: progress, linearizability and identical state.
 async fn finish(cluster: &Cluster, registers: Registers) -> Totals {
-    registers.progress(50, LIMIT).await;
+    registers.progress(50, TIMEOUT).await;
     let totals = registers.finish().await;
     cluster.wait_equal().await;
     totals

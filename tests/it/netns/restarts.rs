@@ -1,6 +1,6 @@
 //! Rolling restarts.
 
-use super::{LIMIT, finish, scenario, start};
+use super::{TIMEOUT, finish, scenario, start};
 use crate::support::random::seeded_rng;
 use crate::support::registers::Registers;
 
@@ -8,19 +8,19 @@ use crate::support::registers::Registers;
 const ROUNDS: usize = 2;
 
 #[test]
-fn every_node_is_restarted_in_turn_and_clients_go_on() {
-    let test = "every_node_is_restarted_in_turn_and_clients_go_on";
+fn clients_make_progress_during_rolling_restarts() {
+    let test = "clients_make_progress_during_rolling_restarts";
     scenario(&format!("{}::{test}", module_path!()), 3, |network| async move {
         let mut rng = seeded_rng(test);
         let mut cluster = start(&network, |_| {}).await;
         let registers = Registers::start(&cluster, &mut rng).await;
         for _ in 0..ROUNDS {
             for node in 0..cluster.nodes.len() {
-                registers.progress(100, LIMIT).await;
+                registers.progress(100, TIMEOUT).await;
                 let status = cluster.nodes[node].stop().expect("it ran");
                 assert!(status.success(), "node {}: {status}", node + 1);
                 // Writes must continue while the node is down.
-                registers.progress(20, LIMIT).await;
+                registers.progress(20, TIMEOUT).await;
                 cluster.nodes[node].start();
                 cluster.wait_ready().await;
             }

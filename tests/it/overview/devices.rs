@@ -7,18 +7,20 @@ use crate::support::deliveries::text;
 use crate::support::device::Device;
 
 /// Reads all pages of a list as the platform administrator.
-async fn pages(scene: &Fixture, first: &str) -> Value {
+async fn pages(fixture: &Fixture, first: &str) -> Value {
     let (mut rows, mut next) = (Vec::new(), Some(first.to_owned()));
     while let Some(path) = next {
-        let answer = scene.any.get(&path).await.expect("a response");
-        rows.extend(column(&answer.json(), ""));
-        next =
-            answer.header("link").and_then(|link| link.split(['<', '>']).nth(1)).map(str::to_owned);
+        let response = fixture.any.get(&path).await.expect("a response");
+        rows.extend(column(&response.json(), ""));
+        next = response
+            .header("link")
+            .and_then(|link| link.split(['<', '>']).nth(1))
+            .map(str::to_owned);
     }
     rows.into()
 }
 
-pub(super) async fn the_inbox_spans_formations(scene: &Fixture) {
+pub(super) async fn the_inbox_spans_formations(fixture: &Fixture) {
     let mut decisions = Vec::new();
     for (org, name) in
         [("acme", "drone-70"), ("acme", "drone-7"), ("acme", "stray"), ("rival", "drone-9")]
@@ -29,7 +31,7 @@ pub(super) async fn the_inbox_spans_formations(scene: &Fixture) {
             device.request(&format!("{org}/depot"), None),
         );
         assert_eq!(
-            scene
+            fixture
                 .any
                 .send(reqwest::Method::POST, &path, Some(&body), &[])
                 .await
@@ -47,48 +49,51 @@ pub(super) async fn the_inbox_spans_formations(scene: &Fixture) {
             json!({ "org_id": org, "app_id": "depot", "public_key": key, "decision": decision }),
         );
     }
-    let all = pages(scene, "/enrollments?state=waiting&limit=1").await;
+    let all = pages(fixture, "/enrollments?state=waiting&limit=1").await;
     assert_eq!(column(&all, "/org_id"), ["acme", "acme", "acme", "rival"]);
-    assert_eq!(scene.run("enrollment list").json(), all);
-    assert_eq!(column(&scene.get("/enrollments").await, "/org_id"), ["acme"; 3]);
-    scene.ask("GET /enrollments?org_id=rival", None, 404).await;
+    assert_eq!(fixture.run("enrollment list").json(), all);
+    assert_eq!(column(&fixture.get("/enrollments").await, "/org_id"), ["acme"; 3]);
+    fixture.request("GET /enrollments?org_id=rival", None, 404).await;
 
     let body = json!({ "decisions": decisions });
-    let auditor = text(&scene.token("org-auditor", None).await, "secret");
+    let auditor = text(&fixture.token("org-auditor", None).await, "secret");
     assert_eq!(
-        scene.ask_as(&auditor, "POST /enrollments/decisions", Some(&body)).await.status,
+        fixture.request_as(&auditor, "POST /enrollments/decisions", Some(&body)).await.status,
         403
     );
     // The second request simulates a retry after a lost response.
     for _ in 0..2 {
-        let results = scene.ask("POST /enrollments/decisions", Some(&body), 200).await;
+        let results = fixture.request("POST /enrollments/decisions", Some(&body), 200).await;
         assert_eq!(column(&results, "/status"), [200, 200, 200, 404], "{results}");
     }
     let too_many = json!({ "decisions": vec![&decisions[0]; 101] });
-    scene.ask("POST /enrollments/decisions", Some(&too_many), 400).await;
-    assert_eq!(column(&scene.get("/enrollments?state=denied").await, "/node_id"), ["stray"]);
-    assert_eq!(scene.get("/enrollments?state=waiting").await, json!([]));
+    fixture.request("POST /enrollments/decisions", Some(&too_many), 400).await;
+    assert_eq!(column(&fixture.get("/enrollments?state=denied").await, "/node_id"), ["stray"]);
+    assert_eq!(fixture.get("/enrollments?state=waiting").await, json!([]));
 
     let key = text(&decisions[2], "public_key");
     let reopened =
-        scene.run(&format!("enrollment reopen {key} --org acme --formation depot")).json();
-    let counts = scene.get("/enrollments/counts").await;
+        fixture.run(&format!("enrollment reopen {key} --org acme --formation depot")).json();
+    let counts = fixture.get("/enrollments/counts").await;
     assert_eq!([&counts["waiting"], &counts["denied"]], [1, 0]);
     assert_eq!(counts["formations"][0]["oldest_requested_at"], reopened["requested_at"]);
-    assert_eq!(scene.get("/orgs/acme/audit?limit=1").await[0]["action"], "reopen_enrollment");
-    scene.any.create("/enrollments/decisions", &json!({ "decisions": [decisions[3]] })).await;
+    assert_eq!(fixture.get("/orgs/acme/audit?limit=1").await[0]["action"], "reopen_enrollment");
+    fixture.any.create("/enrollments/decisions", &json!({ "decisions": [decisions[3]] })).await;
 }
 
-pub(super) async fn certificates_are_listed_and_found(scene: &Fixture) {
+pub(super) async fn certificates_are_listed_and_found(fixture: &Fixture) {
     for filter in ["name=dro", "expiring_within_ms=3000000000"] {
-        let all = pages(scene, &format!("/certificates?{filter}&limit=1")).await;
+        let all = pages(fixture, &format!("/certificates?{filter}&limit=1")).await;
         assert_eq!(column(&all, "/node_id"), ["drone-7", "drone-70", "drone-9"]);
     }
-    assert_eq!(scene.get("/certificates?expiring_within_ms=1000").await, json!([]));
-    assert_eq!(scene.get("/certificates?name=drone-9").await, json!([]));
-    assert_eq!(column(&scene.run("certificate list --org rival").json(), "/node_id"), ["drone-9"]);
+    assert_eq!(fixture.get("/certificates?expiring_within_ms=1000").await, json!([]));
+    assert_eq!(fixture.get("/certificates?name=drone-9").await, json!([]));
+    assert_eq!(
+        column(&fixture.run("certificate list --org rival").json(), "/node_id"),
+        ["drone-9"]
+    );
 
-    let key = text(&scene.get("/certificates?name=drone-70").await[0], "fingerprint");
+    let key = text(&fixture.get("/certificates?name=drone-70").await[0], "fingerprint");
     for (typed, names) in [
         ("%20Drone", &["drone-7", "drone-70"][..]),
         (key.as_str(), &["drone-70"]),
@@ -100,29 +105,29 @@ pub(super) async fn certificates_are_listed_and_found(scene: &Fixture) {
         ("node-", &[]),
         ("", &[]),
     ] {
-        let hits = scene.get(&format!("/search?q={typed}")).await;
+        let hits = fixture.get(&format!("/search?q={typed}")).await;
         assert_eq!(column(&hits, "/name"), names, "{typed}");
         for hit in column(&hits, "") {
-            scene.get(&text(&hit, "path")).await;
+            fixture.get(&text(&hit, "path")).await;
         }
     }
-    assert_eq!(column(&scene.run("search depot").json(), "/org_id"), ["acme", "rival"]);
-    assert_eq!(column(&scene.run("search node-").json(), "/kind"), ["member"; 3]);
-    (0..24).for_each(|number| scene.field.put(&format!("bulk:{number}"), number));
-    scene.until("/orgs/acme/formations/field", |field| field["documents"] == 25).await;
-    assert_eq!(column(&scene.get("/search?q=bulk").await, "/kind"), ["document"; 20]);
+    assert_eq!(column(&fixture.run("search depot").json(), "/org_id"), ["acme", "rival"]);
+    assert_eq!(column(&fixture.run("search node-").json(), "/kind"), ["member"; 3]);
+    (0..24).for_each(|number| fixture.field.put(&format!("bulk:{number}"), number));
+    fixture.until("/orgs/acme/formations/field", |field| field["documents"] == 25).await;
+    assert_eq!(column(&fixture.get("/search?q=bulk").await, "/kind"), ["document"; 20]);
 }
 
-pub(super) async fn a_peer_shows_its_link_and_certificate(scene: &Fixture) {
+pub(super) async fn a_peer_shows_its_link_and_certificate(fixture: &Fixture) {
     let field = "/orgs/acme/formations/field";
     let peers = format!("{field}/peers");
-    let peer = &scene.until(&peers, |peers| peers[0]["connected"] == true).await[0];
+    let peer = &fixture.until(&peers, |peers| peers[0]["connected"] == true).await[0];
     let certificate =
         json!({ "node_id": "unit", "public_key": peer["endpoint_id"], "tier": "Edge" });
-    scene.any.create(&format!("{field}/certificates"), &certificate).await;
-    assert_eq!(scene.get(&peers).await[0]["node_id"], "unit");
-    scene.until("/certificates?name=unit", |found| found[0]["connected_since"].is_u64()).await;
-    scene.until("/orgs/acme/usage", |usage| usage["by_formation"][1]["connected"] == 1).await;
-    scene.any.create(&format!("{field}/certificates/unit/revoke"), &json!({})).await;
-    scene.until(&peers, |peers| peers[0]["connected"] == false).await;
+    fixture.any.create(&format!("{field}/certificates"), &certificate).await;
+    assert_eq!(fixture.get(&peers).await[0]["node_id"], "unit");
+    fixture.until("/certificates?name=unit", |found| found[0]["connected_since"].is_u64()).await;
+    fixture.until("/orgs/acme/usage", |usage| usage["by_formation"][1]["connected"] == 1).await;
+    fixture.any.create(&format!("{field}/certificates/unit/revoke"), &json!({})).await;
+    fixture.until(&peers, |peers| peers[0]["connected"] == false).await;
 }

@@ -18,7 +18,7 @@ use crate::support::deliveries::text;
 use crate::support::device_fleet::DeviceFleet;
 use crate::support::{self, cli, wait_for};
 
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Three nodes. Both acme and rival have a strict formation `depot` and a sink `orders`; acme also has a device.
 struct Fixture {
@@ -33,28 +33,28 @@ struct Fixture {
 
 #[test]
 fn tenants_watch_list_and_search_only_their_own_data_on_any_node_even_without_a_quorum() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(Box::pin(async {
-        let mut scene = Fixture::start().await;
-        live::changes_reach_those_who_may_read_them(&scene).await;
-        live::a_stream_resumes_and_ends_with_its_token(&scene).await;
-        live::the_flow_has_a_history(&scene).await;
-        devices::the_inbox_spans_formations(&scene).await;
-        devices::certificates_are_listed_and_found(&scene).await;
-        devices::a_peer_shows_its_link_and_certificate(&scene).await;
-        objects::sinks_have_names_and_authors(&scene).await;
-        objects::usage_and_dry_runs_count(&scene).await;
-        objects::answers_are_tagged_and_compressed(&scene).await;
-        objects::the_document_names_headers(&scene).await;
-        nodes::any_node_shows_and_orders_the_backups_of_all(&scene).await;
-        nodes::the_last_node_still_answers(&mut scene).await;
+        let mut fixture = Fixture::start().await;
+        live::changes_reach_those_who_may_read_them(&fixture).await;
+        live::a_stream_resumes_and_closes_when_its_token_is_revoked(&fixture).await;
+        live::the_flow_has_a_history(&fixture).await;
+        devices::the_inbox_spans_formations(&fixture).await;
+        devices::certificates_are_listed_and_found(&fixture).await;
+        devices::a_peer_shows_its_link_and_certificate(&fixture).await;
+        objects::sinks_have_names_and_authors(&fixture).await;
+        objects::usage_and_dry_runs_count(&fixture).await;
+        objects::responses_have_etags_and_are_compressed(&fixture).await;
+        objects::the_document_names_headers(&fixture).await;
+        nodes::any_node_lists_and_triggers_the_backups_of_all_nodes(&fixture).await;
+        nodes::the_last_node_still_responds(&mut fixture).await;
     }));
 }
 
 impl Fixture {
     async fn start() -> Self {
         let mut cluster = Cluster::prepare(3);
-        cluster.calm();
+        cluster.relax_timeouts();
         let backups = cluster.directory().join("backups");
         cluster.set("PEAT_BACKUP_DIR", cli::text(&backups));
         cluster.start_all();
@@ -70,9 +70,9 @@ impl Fixture {
             let id = text(&any.create(&format!("/orgs/{org}/sinks"), &orders).await, "sink_id");
             sink = format!("/orgs/{org}/sinks/{id}");
         }
-        let mut scene = Self { cluster, any, field, sink, tenant: String::new() };
-        scene.tenant = text(&scene.token("org-admin", None).await, "secret");
-        scene
+        let mut fixture = Self { cluster, any, field, sink, tenant: String::new() };
+        fixture.tenant = text(&fixture.token("org-admin", None).await, "secret");
+        fixture
     }
 
     /// Creates an API token with a role in acme, or in one of its formations.
@@ -82,7 +82,7 @@ impl Fixture {
     }
 
     /// Sends `METHOD /path` with a token. The line is also the idempotency key of a POST.
-    async fn ask_as(&self, token: &str, line: &str, body: Option<&Value>) -> ApiResponse {
+    async fn request_as(&self, token: &str, line: &str, body: Option<&Value>) -> ApiResponse {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let bearer = format!("Bearer {token}");
         let mut headers = vec![("authorization", bearer.as_str())];
@@ -94,20 +94,20 @@ impl Fixture {
     }
 
     /// Sends a request as acme's administrator, checks the status, and returns the body.
-    async fn ask(&self, line: &str, body: Option<&Value>, status: u16) -> Value {
-        let answer = self.ask_as(&self.tenant, line, body).await;
-        assert_eq!(answer.status, status, "{line}: {}", answer.body);
-        answer.json()
+    async fn request(&self, line: &str, body: Option<&Value>, status: u16) -> Value {
+        let response = self.request_as(&self.tenant, line, body).await;
+        assert_eq!(response.status, status, "{line}: {}", response.body);
+        response.json()
     }
 
     async fn get(&self, path: &str) -> Value {
-        self.ask(&format!("GET {path}"), None, 200).await
+        self.request(&format!("GET {path}"), None, 200).await
     }
 
     /// Polls a path as acme's administrator until the response satisfies `is_wanted`.
     async fn until(&self, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
-        wait_for(path, LIMIT, || async {
-            let found = self.ask_as(&self.tenant, &format!("GET {path}"), None).await.json();
+        wait_for(path, TIMEOUT, || async {
+            let found = self.request_as(&self.tenant, &format!("GET {path}"), None).await.json();
             if is_wanted(&found) { Ok(found) } else { Err(found) }
         })
         .await

@@ -10,11 +10,11 @@ use crate::support::cluster::ADMIN_TOKEN;
 use crate::support::deliveries::text;
 use crate::support::now_ms;
 
-pub(super) async fn any_node_shows_and_orders_the_backups_of_all(scene: &Fixture) {
+pub(super) async fn any_node_lists_and_triggers_the_backups_of_all_nodes(fixture: &Fixture) {
     for line in ["GET /cluster/vitals", "GET /cluster/backups", "POST /cluster/backups"] {
-        scene.ask(line, None, 403).await;
+        fixture.request(line, None, 403).await;
     }
-    let vitals = column(&scene.run("cluster vitals").json(), "/vitals");
+    let vitals = column(&fixture.run("cluster vitals").json(), "/vitals");
     assert_eq!(vitals.len(), 3);
     for node in vitals {
         assert!(
@@ -23,54 +23,54 @@ pub(super) async fn any_node_shows_and_orders_the_backups_of_all(scene: &Fixture
         );
         assert!(node["peer_certificate_expires_at"].as_u64() > Some(now_ms()), "{node}");
     }
-    let directory = scene.cluster.directory().join("backups");
+    let directory = fixture.cluster.directory().join("backups");
     fs::remove_dir_all(&directory).expect("the first backups are there");
     fs::write(&directory, "in the way").expect("a file");
-    assert!(scene.run("cluster backups --now").failed(1).contains("failed to save a backup"));
+    assert!(fixture.run("cluster backups --now").failed(1).contains("failed to save a backup"));
     fs::remove_file(&directory).expect("the file is there");
-    let revision = scene.get("/orgs/acme").await["revision"].as_u64();
-    for snapshot in column(&scene.run("cluster backups --now").json(), "/backups/snapshots/0") {
+    let revision = fixture.get("/orgs/acme").await["revision"].as_u64();
+    for snapshot in column(&fixture.run("cluster backups --now").json(), "/backups/snapshots/0") {
         assert!(snapshot["index"].as_u64() >= revision, "{snapshot}");
         assert_eq!(
             snapshot["bytes"],
             directory.join(text(&snapshot, "name")).metadata().expect("the file").len()
         );
     }
-    assert!(scene.any.read("/cluster/audit").await.to_string().contains("POST /cluster/backups"));
+    assert!(fixture.any.read("/cluster/audit").await.to_string().contains("POST /cluster/backups"));
 }
 
-pub(super) async fn the_last_node_still_answers(scene: &mut Fixture) {
+pub(super) async fn the_last_node_still_responds(fixture: &mut Fixture) {
     let verdicts = |cluster: &Value| {
         let mut verdicts = column(&cluster["nodes"], "/stop/verdict");
         verdicts.sort_by_key(Value::to_string);
         verdicts
     };
-    let mut admin = Stream::open(&scene.cluster.nodes[0], ADMIN_TOKEN, None).await;
+    let mut admin = Stream::open(&fixture.cluster.nodes[0], ADMIN_TOKEN, None).await;
     admin
         .until("cluster", |cluster| verdicts(cluster) == ["hand_on_first", "may_stop", "may_stop"])
         .await;
-    scene.cluster.nodes[2].kill();
+    fixture.cluster.nodes[2].kill();
     admin
         .until("cluster", |cluster| verdicts(cluster) == ["must_stay", "must_stay", "stopped"])
         .await;
-    scene.cluster.nodes[1].kill();
+    fixture.cluster.nodes[1].kill();
     admin
         .until("cluster", |cluster| verdicts(cluster) == ["must_stay", "stopped", "stopped"])
         .await;
 
-    scene.any = scene.cluster.api(0);
+    fixture.any = fixture.cluster.api(0);
     for path in
         ["/flow?", "/enrollments?", "/enrollments/counts?", "/certificates?", "/search?q=depot&"]
     {
-        let found = scene.get(&format!("{path}consistency=stale")).await.to_string();
+        let found = fixture.get(&format!("{path}consistency=stale")).await.to_string();
         assert!(found.contains("acme") && !found.contains("rival"), "{path}: {found}");
     }
-    scene.get("/orgs/acme/usage?consistency=stale").await;
-    let mut tenant = Stream::open(&scene.cluster.nodes[0], &scene.tenant, None).await;
+    fixture.get("/orgs/acme/usage?consistency=stale").await;
+    let mut tenant = Stream::open(&fixture.cluster.nodes[0], &fixture.tenant, None).await;
     tenant.until("flow", |flow| flow["/orgs/acme"].is_object()).await;
 
-    fs::remove_dir_all(scene.cluster.directory().join("backups")).expect("backups are there");
-    let saved = scene.run("cluster backups --now");
+    fs::remove_dir_all(fixture.cluster.directory().join("backups")).expect("backups are there");
+    let saved = fixture.run("cluster backups --now");
     assert!(saved.stdout.contains(".snapshot"), "{saved:?}");
     assert!(saved.failed(1).contains("node-2 failed to save a backup"));
 }

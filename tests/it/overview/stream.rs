@@ -3,13 +3,13 @@
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::LIMIT;
+use super::TIMEOUT;
 use crate::support::cluster::NodeProcess;
 
 pub(super) struct Stream {
     response: reqwest::Response,
     /// All text received so far.
-    pub(super) heard: String,
+    pub(super) received: String,
     read_bytes: usize,
     pub(super) last_id: String,
 }
@@ -26,16 +26,17 @@ impl Stream {
         assert_eq!(response.status(), 200);
         assert_eq!(response.headers()["x-accel-buffering"], "no");
         let mut stream =
-            Self { response, heard: String::new(), read_bytes: 0, last_id: String::new() };
+            Self { response, received: String::new(), read_bytes: 0, last_id: String::new() };
         assert_eq!(stream.next().await.expect("a greeting").0, "hello");
         stream
     }
 
     async fn next(&mut self) -> Option<(String, Value)> {
         loop {
-            let Some((message, _)) = self.heard.get(self.read_bytes..)?.split_once("\n\n") else {
+            let Some((message, _)) = self.received.get(self.read_bytes..)?.split_once("\n\n")
+            else {
                 let chunk = self.response.chunk().await.ok()??;
-                self.heard.push_str(&String::from_utf8_lossy(&chunk));
+                self.received.push_str(&String::from_utf8_lossy(&chunk));
                 continue;
             };
             self.read_bytes += message.len() + 2;
@@ -60,8 +61,8 @@ impl Stream {
                 }
             }
         };
-        let found = timeout(LIMIT, reading).await.ok().flatten();
-        found.unwrap_or_else(|| panic!("no matching `{event}` arrived:\n{}", self.heard))
+        let found = timeout(TIMEOUT, reading).await.ok().flatten();
+        found.unwrap_or_else(|| panic!("no matching `{event}` arrived:\n{}", self.received))
     }
 
     /// Reads until a change to `path` arrives, and returns that change.
@@ -71,8 +72,8 @@ impl Stream {
         find(&self.until("changed", |changes| find(changes).is_some()).await).expect("it was found")
     }
 
-    pub(super) async fn ends(mut self) {
-        timeout(LIMIT, async { while self.next().await.is_some() {} })
+    pub(super) async fn wait_closed(mut self) {
+        timeout(TIMEOUT, async { while self.next().await.is_some() {} })
             .await
             .expect("the stream ends");
     }

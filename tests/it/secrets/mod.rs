@@ -11,56 +11,56 @@
 mod canary;
 mod features;
 mod providers;
+mod recorded_cluster;
 mod search;
 mod tap;
-mod watched;
 
 use crate::support;
-use watched::RecordedCluster;
+use recorded_cluster::RecordedCluster;
 
 /// With fewer bytes than this, the tap can't have captured the nodes' traffic.
 const TRAFFIC_BYTES_MIN: usize = 10_000;
 
 #[test]
 fn no_secret_is_found_on_disk_in_logs_in_responses_or_between_nodes() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let mut watched = RecordedCluster::prepare().await;
+        let mut recorded = RecordedCluster::prepare().await;
         // At first there is no TLS between the nodes, so the tap can read their traffic.
-        watched.start().await;
-        watched.manage().await;
-        watched.restart_with_tls_and_another_key().await;
-        watched.begin_migrating_keys().await;
-        watched.enroll_over_the_mesh().await;
-        watched.read_everything().await;
-        watched.finish_migrating_keys().await;
-        watched.back_up().await;
-        let (plain, tls) = watched.traffic_bytes();
+        recorded.start().await;
+        recorded.manage().await;
+        recorded.restart_with_tls_and_another_key().await;
+        recorded.begin_migrating_keys().await;
+        recorded.enroll_over_the_mesh().await;
+        recorded.read_everything().await;
+        recorded.finish_migrating_keys().await;
+        recorded.back_up().await;
+        let (plain, tls) = recorded.traffic_bytes();
         assert!(plain.min(tls) > TRAFFIC_BYTES_MIN, "the tap captured {plain} and {tls} bytes");
-        let found = watched.search();
-        assert_eq!(found, watched.may_be_shown(), "left is what was found, right what is allowed");
+        let found = recorded.search();
+        assert_eq!(found, recorded.may_be_shown(), "left is what was found, right what is allowed");
     });
 }
 
 #[test]
 fn without_encryption_the_same_scan_finds_every_stored_secret_in_every_location() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let mut watched = RecordedCluster::prepare().await;
-        watched.cluster.nodes.iter_mut().for_each(|node| node.unset("PEAT_KEK"));
-        watched.cluster.set("PEAT_KEY_PROVIDER", "plaintext");
-        watched.start().await;
-        watched.manage().await;
-        watched.begin_migrating_keys().await;
-        watched.enroll_over_the_mesh().await;
-        watched.read_everything().await;
-        watched.back_up().await;
-        let found = watched.search();
-        let missed: Vec<_> = watched
+        let mut recorded = RecordedCluster::prepare().await;
+        recorded.cluster.nodes.iter_mut().for_each(|node| node.unset("PEAT_KEK"));
+        recorded.cluster.set("PEAT_KEY_PROVIDER", "plaintext");
+        recorded.start().await;
+        recorded.manage().await;
+        recorded.begin_migrating_keys().await;
+        recorded.enroll_over_the_mesh().await;
+        recorded.read_everything().await;
+        recorded.back_up().await;
+        let found = recorded.search();
+        let missed: Vec<_> = recorded
             .expected_unsealed()
             .into_iter()
-            .filter(|(place, secret)| {
-                !found.iter().any(|(at, found)| found == secret && at.starts_with(place))
+            .filter(|(location, secret)| {
+                !found.iter().any(|(at, found)| found == secret && at.starts_with(location))
             })
             .collect();
         assert!(missed.is_empty(), "not found: {missed:#?}\nfound: {found:#?}");

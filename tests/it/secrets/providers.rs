@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::canary::Canary;
-use super::watched::RecordedCluster;
+use super::recorded_cluster::RecordedCluster;
 use crate::support::browser::Browser;
 use crate::support::ports;
 use crate::support::provider::{CLIENT_SECRET, Provider};
@@ -19,12 +19,12 @@ impl RecordedCluster {
         let file = self.file("client-secret", CLIENT_SECRET);
         for owner in ["", "--org acme"] {
             let client = format!("--client-id gateway --client-secret-file {file}");
-            self.done(&format!("idp create corp {owner} --issuer-url {issuer} {client}")).await;
+            self.run_ok(&format!("idp create corp {owner} --issuer-url {issuer} {client}")).await;
         }
         self.canaries.push(Canary::sealed("a provider's client secret", CLIENT_SECRET));
         self.ids.push(("idp_id", "corp".to_owned()));
         let Some(provider) = provider else { return };
-        self.done("idp check corp").await;
+        self.run_ok("idp check corp").await;
 
         let mut browser = Browser::new();
         let login = format!("{}/session/login/acme:corp", self.cluster.nodes[0].url());
@@ -43,7 +43,7 @@ impl RecordedCluster {
             .await
             .expect("a response");
         assert_eq!(shown.status, 200);
-        self.answers.push(("GET /session".to_owned(), shown.body));
+        self.responses.push(("GET /session".to_owned(), shown.body));
         self.canaries.push(Canary::unstored(
             "an access token",
             token.rsplit('.').next().expect("a signature"),

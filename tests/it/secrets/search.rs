@@ -33,27 +33,27 @@ impl Search {
         Self { forms, begin, found: Found::new() }
     }
 
-    /// Searches `bytes`, and records matches under the location `place`.
-    pub fn look_at(&mut self, place: &str, bytes: &[u8]) {
+    /// Searches `bytes`, and records matches under the location `location`.
+    pub fn scan(&mut self, location: &str, bytes: &[u8]) {
         for at in 0..bytes.len().saturating_sub(1) {
             let rest = &bytes[at..];
             if self.begin[first_two(rest)] {
                 let here = self.forms.iter().filter(|(_, form)| rest.starts_with(form));
-                self.found.extend(here.map(|(name, _)| (place.to_owned(), *name)));
+                self.found.extend(here.map(|(name, _)| (location.to_owned(), *name)));
             }
         }
     }
 
     /// Searches all files in a directory, recursively.
-    pub fn look_into(&mut self, place: &str, directory: &Path) {
+    pub fn scan_directory(&mut self, location: &str, directory: &Path) {
         for entry in std::fs::read_dir(directory).expect("a directory") {
             let path = entry.expect("an entry").path();
             let name = path.file_name().expect("a name").to_string_lossy();
-            let place = format!("{place}/{name}");
+            let location = format!("{location}/{name}");
             if path.is_dir() {
-                self.look_into(&place, &path);
+                self.scan_directory(&location, &path);
             } else {
-                self.look_at(&place, &std::fs::read(&path).expect("a readable file"));
+                self.scan(&location, &std::fs::read(&path).expect("a readable file"));
             }
         }
     }
@@ -88,7 +88,7 @@ fn the_scan_finds_what_is_there_in_every_form() {
     let secret = b"canary \xfb\xef\xbe\xff\xff\xff of the scan itself";
     let found = |bytes: &[u8]| {
         let mut search = Search::new(&[Canary::sealed("it", secret)]);
-        search.look_at("here", bytes);
+        search.scan("here", bytes);
         !search.found.is_empty()
     };
     for text in [

@@ -34,7 +34,7 @@ impl Tap {
     }
 
     /// Returns the recorded plaintext and TLS traffic.
-    pub fn heard(&self) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
+    pub fn captured(&self) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
         self.texts().iter().cloned().partition(|text| !text.starts_with(TLS_HANDSHAKE))
     }
 

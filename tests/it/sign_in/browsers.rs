@@ -2,57 +2,57 @@
 
 use serde_json::{Value, json};
 
-use super::{Fixture, LIMIT, assert_says};
+use super::{Fixture, TIMEOUT, assert_response};
 use crate::support::browser::{Browser, Step};
 use crate::support::wait_for;
 
 #[test]
 fn users_sign_in_through_any_node_and_continue_when_it_dies() {
-    Fixture::run(3, async |site| {
-        site.every_node_knows_the_person().await;
-        site.an_answer_serves_once_and_only_the_browser_that_asked().await;
-        site.a_provider_that_lies_signs_nobody_in().await;
-        site.the_provider_ends_the_sessions_of_a_leaver().await;
-        site.another_node_finishes_what_a_dead_one_began().await;
+    Fixture::run(3, async |fixture| {
+        fixture.every_node_recognizes_the_user().await;
+        fixture.a_callback_is_valid_once_and_only_in_the_initiating_browser().await;
+        fixture.invalid_provider_responses_are_rejected().await;
+        fixture.the_provider_revokes_the_sessions_of_a_departed_user().await;
+        fixture.another_node_completes_a_sign_in_that_a_dead_node_started().await;
     });
 }
 
 impl Fixture {
-    async fn every_node_knows_the_person(&self) {
+    async fn every_node_recognizes_the_user(&self) {
         let ann = self.sign_in("sso", "ann").await;
         self.faults(json!({"down": true})).await;
         for node in 0..3 {
             let session = self.open(&ann, node, "/session").await.json();
             assert_eq!([&session["name"], &session["method"]], ["ann@example.com", "oidc"]);
-            assert_says(&self.open(&ann, node, "/cluster").await, 200, "");
+            assert_response(&self.open(&ann, node, "/cluster").await, 200, "");
         }
         self.faults(json!({})).await;
         let impostor = self.sign_in("sso", "impostor").await;
         assert_eq!(self.open(&impostor, 1, "/session").await.json()["name"], "sub:impostor");
-        assert_says(&self.open(&impostor, 1, "/cluster").await, 403, "");
-        assert_says(&self.try_sign_in("sso", "unwelcome").await.1, 401, "&lt;b&gt;not you");
+        assert_response(&self.open(&impostor, 1, "/cluster").await, 403, "");
+        assert_response(&self.try_sign_in("sso", "unwelcome").await.1, 401, "&lt;b&gt;not you");
     }
 
-    async fn an_answer_serves_once_and_only_the_browser_that_asked(&self) {
+    async fn a_callback_is_valid_once_and_only_in_the_initiating_browser(&self) {
         let (mut bob, mut eve) = (Browser::new(), Browser::new());
         for elsewhere in ["//localhost/_/", "/orgs", "/_/../orgs", "http://localhost/_/"] {
             let path = format!("/session/login/sso?return_to={elsewhere}");
-            assert_says(&self.open(&bob, 0, &path).await, 400, "return_to");
+            assert_response(&self.open(&bob, 0, &path).await, 400, "return_to");
         }
         let login = self.url(0, "/session/login/sso?return_to=/_/orgs%3Fq=1");
         let of_bob = bob.until_callback(&login, &[("login", "bob")]).await;
         let second_tab = bob.until_callback(&login, &[("login", "bob")]).await;
         let mut of_eve = eve.until_callback(&login, &[("login", "eve")]).await;
-        assert_says(&eve.send(&of_bob).await, 401, "another browser");
+        assert_response(&eve.send(&of_bob).await, 401, "another browser");
         // PKCE: Bob's code is useless in a sign-in that Eve began.
         let query = format!("{}&{}", pair(&of_eve, "state"), pair(&second_tab, "code"));
         of_eve.url.set_query(Some(&query));
-        assert_says(&eve.send(&of_eve).await, 401, "invalid_grant");
+        assert_response(&eve.send(&of_eve).await, 401, "invalid_grant");
         assert_eq!(bob.clone().send(&of_bob).await.header("location"), Some("/_/orgs?q=1"));
-        assert_says(&bob.send(&of_bob).await, 401, "invalid_grant");
+        assert_response(&bob.send(&of_bob).await, 401, "invalid_grant");
     }
 
-    async fn a_provider_that_lies_signs_nobody_in(&self) {
+    async fn invalid_provider_responses_are_rejected(&self) {
         for (faults, words) in [
             (json!({"id_token": {"iss": "https://localhost/other"}}), "issuer"),
             (json!({"id_token": {"aud": "other"}}), "audience"),
@@ -64,14 +64,14 @@ impl Fixture {
             (json!({"clock_s": -300}), "clocks"),
         ] {
             self.faults(faults).await;
-            let (browser, answer) = self.try_sign_in("sso", "ann").await;
-            assert_says(&answer, 401, words);
-            assert_says(&self.open(&browser, 0, "/session").await, 401, "");
+            let (browser, response) = self.try_sign_in("sso", "ann").await;
+            assert_response(&response, 401, words);
+            assert_response(&self.open(&browser, 0, "/session").await, 401, "");
         }
         self.faults(json!({})).await;
     }
 
-    async fn the_provider_ends_the_sessions_of_a_leaver(&self) {
+    async fn the_provider_revokes_the_sessions_of_a_departed_user(&self) {
         self.faults(json!({"id_token": {"sid": "laptop"}})).await;
         let laptop = self.sign_in("sso", "leaver").await;
         self.faults(json!({"id_token": {"sid": "phone"}})).await;
@@ -85,16 +85,16 @@ impl Fixture {
             (json!({"sub": "leaver", "events": events, "sid": "laptop"}), 200, [401, 200, 200]),
             (json!({"sub": "leaver", "events": events}), 200, [401, 401, 200]),
         ] {
-            assert_says(&Browser::new().send(&self.logout(claims).await).await, status, "");
+            assert_response(&Browser::new().send(&self.logout(claims).await).await, status, "");
             for (node, browser) in [&laptop, &phone, &colleague].into_iter().enumerate() {
-                assert_says(&self.open(browser, node, "/session").await, expected[node], "");
+                assert_response(&self.open(browser, node, "/session").await, expected[node], "");
             }
         }
         let logout = self.logout(json!({"sub": "colleague", "events": events})).await;
-        assert_says(&Browser::new().send(&logout).await, 200, "");
+        assert_response(&Browser::new().send(&logout).await, 200, "");
         let returned = self.sign_in("sso", "colleague").await;
-        assert_says(&Browser::new().send(&logout).await, 409, "proof_used");
-        assert_says(&self.open(&returned, 0, "/session").await, 200, "");
+        assert_response(&Browser::new().send(&logout).await, 409, "proof_used");
+        assert_response(&self.open(&returned, 0, "/session").await, 200, "");
     }
 
     async fn logout(&self, claims: Value) -> Step {
@@ -102,20 +102,24 @@ impl Fixture {
         Step { form, ..Step::get(&self.url(2, "/session/logout/sso")) }
     }
 
-    async fn another_node_finishes_what_a_dead_one_began(&mut self) {
+    async fn another_node_completes_a_sign_in_that_a_dead_node_started(&mut self) {
         let (leader, mut ann) = (self.cluster.leader().await, Browser::new());
         let login = self.url(leader, "/session/login/sso");
         let mut callback = ann.until_callback(&login, &[("login", "ann")]).await;
         self.cluster.nodes[leader].kill();
         let survivor = self.cluster.api((leader + 1) % 3);
-        wait_for("a new leader", LIMIT, || survivor.get_json("/orgs")).await;
+        wait_for("a new leader", TIMEOUT, || survivor.get_json("/orgs")).await;
         // A load balancer would choose another node in the same way.
         callback
             .url
             .set_port(Some(self.cluster.nodes[(leader + 1) % 3].http_port))
             .expect("a port");
-        assert_says(&ann.send(&callback).await, 303, "");
-        assert_says(&self.open(&ann, (leader + 2) % 3, "/session").await, 200, "ann@example.com");
+        assert_response(&ann.send(&callback).await, 303, "");
+        assert_response(
+            &self.open(&ann, (leader + 2) % 3, "/session").await,
+            200,
+            "ann@example.com",
+        );
     }
 }
 

@@ -3,7 +3,7 @@
 use reqwest::{Certificate, Client, Identity};
 use serde_json::json;
 
-use super::{LIMIT, assert_says};
+use super::{TIMEOUT, assert_response};
 use crate::support::browser::{Browser, Step};
 use crate::support::certificates::{CA, CERT, KEY, Signed, TestCa};
 use crate::support::cli::text;
@@ -35,7 +35,7 @@ fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
             "name_from": "email", "revocation": "off",
         });
         let administrator = client().build().expect("a client");
-        wait_for("the provider", LIMIT, || async {
+        wait_for("the provider", TIMEOUT, || async {
             let request = administrator.post(format!("{url}/access/idps")).bearer_auth(ADMIN_TOKEN);
             request.header("idempotency-key", "cards").json(&body).send().await?.error_for_status()
         })
@@ -43,18 +43,18 @@ fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
 
         let [login, session] =
             ["/login/cards", ""].map(|path| Step::get(&format!("{url}/session{path}")));
-        assert_says(&Browser::with(client()).send(&login).await, 401, "no client certificate");
-        let stranger = TestCa::new("cards").sign_card("ann@example.com");
-        assert_says(&holding(stranger).send(&login).await, 401, "");
+        assert_response(&Browser::with(client()).send(&login).await, 401, "no client certificate");
+        let untrusted = TestCa::new("cards").sign_card("ann@example.com");
+        assert_response(&holding(untrusted).send(&login).await, 401, "");
         let mut ann = holding(cards.sign_card("ann@example.com"));
         // A browser presents its certificate on requests from any site, so the certificate alone must grant nothing.
-        assert_says(&ann.send(&session).await, 401, "");
-        assert_says(&ann.send(&login).await, 303, "");
+        assert_response(&ann.send(&session).await, 401, "");
+        assert_response(&ann.send(&login).await, 303, "");
         let who = ann.send(&session).await.json();
         assert_eq!([&who["name"], &who["method"]], ["ann@example.com", "certificate"]);
         let for_scripts =
             Step { form: Some(String::new()), ..Step::get(&format!("{url}/session/token/cards")) };
-        assert_says(&ann.send(&for_scripts).await, 201, "token");
+        assert_response(&ann.send(&for_scripts).await, 201, "token");
 
         // A device can also authenticate to its organization's providers with the TLS handshake's certificate.
         for (path, body) in [
@@ -76,8 +76,9 @@ fn a_client_certificate_from_the_providers_ca_signs_its_holder_in() {
             [(&administrator, "a", 401), (&holder, "b", 200), (&holder, "c", 409)]
         {
             let request = sender.post(format!("{url}/orgs/acme/formations/field/enroll"));
-            let answer = request.json(&Device::new(node).request("acme/field", None)).send().await;
-            assert_eq!(answer.expect("a response").status(), status);
+            let response =
+                request.json(&Device::new(node).request("acme/field", None)).send().await;
+            assert_eq!(response.expect("a response").status(), status);
         }
     });
 }

@@ -6,14 +6,14 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use super::{Fixture, assert_says};
+use super::{Fixture, assert_response};
 use crate::support::browser::Browser;
 use crate::support::cli::{CommandOutput, finish, text};
 use crate::support::cluster::{Cluster, command};
 use crate::support::provider::CLIENT_SECRET;
 
 /// Returns a command as run by a user who has no token.
-pub(super) fn typed(cluster: &Cluster, line: &str) -> Command {
+pub(super) fn user_command(cluster: &Cluster, line: &str) -> Command {
     let mut command = command();
     command.args(line.split(' ')).args(["-o", "json"]);
     command.env("PEAT_URL", cluster.nodes[0].url()).env("XDG_STATE_HOME", cluster.directory());
@@ -26,7 +26,8 @@ pub(super) async fn login(
     options: &str,
     person: impl AsyncFnOnce(&str),
 ) -> CommandOutput {
-    let mut command = tokio::process::Command::from(typed(cluster, &format!("login {options}")));
+    let mut command =
+        tokio::process::Command::from(user_command(cluster, &format!("login {options}")));
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut process = command.spawn().expect("the command starts");
     let mut lines = BufReader::new(process.stderr.as_mut().expect("a pipe")).lines();
@@ -38,12 +39,12 @@ pub(super) async fn login(
 
 #[test]
 fn commands_use_the_session_of_login_until_logout() {
-    Fixture::run(1, async |site| {
-        let cluster = &site.cluster;
-        let run = |line: &str| finish(typed(cluster, line));
+    Fixture::run(1, async |fixture| {
+        let cluster = &fixture.cluster;
+        let run = |line: &str| finish(user_command(cluster, line));
         run("idp list").failed(5);
         let in_browser = async |url: &str| {
-            assert_says(&Browser::new().visit(url, &[("login", "ann")]).await, 200, "terminal");
+            assert_response(&Browser::new().visit(url, &[("login", "ann")]).await, 200, "terminal");
         };
         assert_eq!(
             login(cluster, "--no-browser", in_browser).await.json()["name"],
@@ -53,7 +54,7 @@ fn commands_use_the_session_of_login_until_logout() {
         assert_eq!(file.metadata().expect("the file").permissions().mode() & 0o777, 0o600);
         run(&format!("idp list --url http://localhost:{}", cluster.nodes[0].http_port)).failed(5);
 
-        let issuer = &site.provider.url;
+        let issuer = &fixture.provider.url;
         run(&format!("idp create corp --org acme --issuer-url {issuer} --client-id gateway"))
             .json();
         run("idp check corp --org acme").failed(1);
@@ -73,12 +74,12 @@ fn commands_use_the_session_of_login_until_logout() {
 
         let stored: Value =
             serde_json::from_slice(&std::fs::read(&file).expect("the file")).expect("JSON");
-        let token = stored[site.url(0, "/")].as_str().expect("the session's secret");
+        let token = stored[fixture.url(0, "/")].as_str().expect("the session's secret");
         assert_eq!(run("logout").code, 0);
-        assert_says(&site.get_with(token, "/session", None).await, 401, "");
+        assert_response(&fixture.get_with(token, "/session", None).await, 401, "");
         run("logout").failed(3);
 
-        let elsewhere = async |code: &str| site.provider.approve(code, "bob").await;
+        let elsewhere = async |code: &str| fixture.provider.approve(code, "bob").await;
         let bob = login(cluster, "--org acme --device-code", elsewhere).await.json();
         assert_eq!([&bob["name"], &bob["provider"]], ["bob", "acme:corp"]);
     });
@@ -98,7 +99,7 @@ fn unusable_sign_in_settings_are_rejected_with_a_reason() {
     ] {
         let mut check = command();
         check.args(["config", "check"]).args(flags.split(' '));
-        let said = finish(check).failed(78);
-        assert!(said.contains(words), "{flags}: {said}");
+        let stderr = finish(check).failed(78);
+        assert!(stderr.contains(words), "{flags}: {stderr}");
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use super::assert_says;
+use super::assert_response;
 use super::command_line::login;
 use crate::support::api::Api;
 use crate::support::browser::{Browser, Step};
@@ -15,14 +15,14 @@ use crate::support::key_servers::program;
 use crate::support::{self, ports, wait_for};
 
 /// Timeout for Keycloak to start, sized for a busy machine.
-const START_LIMIT: Duration = Duration::from_secs(400);
+const START_TIMEOUT: Duration = Duration::from_secs(400);
 /// Contains characters that must be encoded for HTTP Basic authentication.
 const SECRET: &str = "s3cret+/:%";
 const ANN: &[(&str, &str)] = &[("username", "ann"), ("password", "pw")];
 
 #[test]
 fn keycloak_signs_people_in_by_openid_connect_and_saml() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let Some(keycloak) = Keycloak::start().await else { return };
         let cluster = Cluster::start(1).await;
@@ -62,19 +62,19 @@ async fn openid_connect(keycloak: &Keycloak, cluster: &Cluster) {
     let checked = api.create("/access/idps/oidc/check", &json!({})).await;
     assert_eq!(checked["ok"], true, "{checked}");
     let bearer = [("authorization", &*format!("Bearer {token}"))];
-    assert_says(
+    assert_response(
         &api.send(reqwest::Method::GET, "/session", None, &bearer).await.expect("a response"),
         200,
         "operator",
     );
 
     let mut ann = Browser::new();
-    assert_says(&ann.visit(urls["login"].as_str().expect("a URL"), ANN).await, 303, "");
+    assert_response(&ann.visit(urls["login"].as_str().expect("a URL"), ANN).await, 303, "");
     let who = ann.send(&session(cluster)).await;
-    assert_says(&who, 200, "operator");
+    assert_response(&who, 200, "operator");
     assert_eq!(who.json()["name"], "ann@example.com");
     keycloak.administer("/gw/users/ann-id/logout", "").await;
-    assert_says(&ann.send(&session(cluster)).await, 401, "");
+    assert_response(&ann.send(&session(cluster)).await, 401, "");
 }
 
 async fn saml(keycloak: &Keycloak, cluster: &Cluster) {
@@ -82,8 +82,8 @@ async fn saml(keycloak: &Keycloak, cluster: &Cluster) {
     let theirs =
         ann.send(&Step::get(&format!("{}/realms/gw/protocol/saml/descriptor", keycloak.url))).await;
     let provider = json!({"idp_id": "saml", "kind": "saml", "metadata_xml": theirs.body, "groups_attribute": "Role"});
-    let made = cluster.api(0).create("/access/idps", &provider).await;
-    let url = |name: &str| made["urls"][name].as_str().expect("a URL");
+    let created = cluster.api(0).create("/access/idps", &provider).await;
+    let url = |name: &str| created["urls"][name].as_str().expect("a URL");
     let ours = ann.send(&Step::get(url("metadata"))).await;
     let client = keycloak.administer("/gw/client-description-converter", ours.body).await;
     let mut client: Value = serde_json::from_str(&client).expect("JSON");
@@ -91,16 +91,16 @@ async fn saml(keycloak: &Keycloak, cluster: &Cluster) {
     client["attributes"]["saml.client.signature"] = "false".into();
     keycloak.administer("/gw/clients", client).await;
 
-    let answer = ann.until_callback(url("login"), ANN).await;
+    let response = ann.until_callback(url("login"), ANN).await;
     let mut copy = ann.clone();
-    assert_says(&Browser::new().send(&answer).await, 401, "another browser");
-    assert_says(&ann.send(&answer).await, 303, "");
+    assert_response(&Browser::new().send(&response).await, 401, "another browser");
+    assert_response(&ann.send(&response).await, 303, "");
     let who = ann.send(&session(cluster)).await;
-    assert_says(&who, 200, "operator");
+    assert_response(&who, 200, "operator");
     assert_eq!(who.json()["method"], "saml");
-    assert_says(&copy.send(&answer).await, 401, "used");
+    assert_response(&copy.send(&response).await, 401, "used");
 
-    let in_browser = async |url: &str| assert_says(&ann.visit(url, ANN).await, 200, "terminal");
+    let in_browser = async |url: &str| assert_response(&ann.visit(url, ANN).await, 200, "terminal");
     let ended = login(cluster, "--provider saml --no-browser", in_browser).await;
     assert_eq!(ended.json()["name"], who.json()["name"]);
 }
@@ -149,7 +149,7 @@ impl Keycloak {
         let url = format!("http://127.0.0.1:{port}");
         let api = Api::new(vec![url.clone()]);
         let keycloak = Self { url, process };
-        wait_for("Keycloak", START_LIMIT, || api.get_json("/realms/master")).await;
+        wait_for("Keycloak", START_TIMEOUT, || api.get_json("/realms/master")).await;
         Some(keycloak)
     }
 
@@ -159,8 +159,11 @@ impl Keycloak {
             .extend_pairs(fields)
             .finish();
         let url = format!("{}/realms/{realm}/protocol/openid-connect/token", self.url);
-        let answer = Browser::new().send(&Step { form: Some(form), ..Step::get(&url) }).await;
-        answer.json()["access_token"].as_str().unwrap_or_else(|| panic!("{answer:?}")).to_owned()
+        let response = Browser::new().send(&Step { form: Some(form), ..Step::get(&url) }).await;
+        response.json()["access_token"]
+            .as_str()
+            .unwrap_or_else(|| panic!("{response:?}"))
+            .to_owned()
     }
 
     /// Posts to the admin API, and returns the response body.

@@ -20,7 +20,7 @@ use crate::support::provider::{CLIENT_SECRET, Provider};
 use crate::support::{self, wait_for};
 
 /// Timeout for any step, sized for a busy machine.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster with the organizations `acme` and `globex`, and a provider in its configuration.
 struct Fixture {
@@ -30,8 +30,8 @@ struct Fixture {
 
 impl Fixture {
     /// Runs a scenario on a fresh site.
-    fn run(nodes: usize, story: impl AsyncFnOnce(&mut Self)) {
-        let _alone = support::alone();
+    fn run(nodes: usize, scenario: impl AsyncFnOnce(&mut Self)) {
+        let _exclusive = support::exclusive();
         support::runtime().block_on(async {
             let Some(provider) = Provider::start().await else { return };
             let mut cluster = Cluster::prepare(nodes);
@@ -50,15 +50,15 @@ impl Fixture {
             for org in ["acme", "globex"] {
                 cluster.any().create("/orgs", &json!({"org_id": org, "display_name": org})).await;
             }
-            let mut site = Self { cluster, provider };
-            site.wait_for_administrators(&["admins"]).await;
-            story(&mut site).await;
+            let mut fixture = Self { cluster, provider };
+            fixture.wait_for_administrators(&["admins"]).await;
+            scenario(&mut fixture).await;
         });
     }
 
     /// Waits until the leader has stored the configured administrator bindings.
     async fn wait_for_administrators(&self, groups: &[&str]) {
-        wait_for("the configured binding", LIMIT, || async {
+        wait_for("the configured binding", TIMEOUT, || async {
             let bindings = self.cluster.any().read("/access/bindings").await;
             let all = bindings.as_array().expect("a list").iter();
             let bound = all
@@ -90,13 +90,13 @@ impl Fixture {
     async fn try_sign_in(&self, provider: &str, name: &str) -> (Browser, ApiResponse) {
         let mut browser = Browser::new();
         let url = self.url(0, &format!("/session/login/{provider}"));
-        let answer = browser.visit(&url, &[("login", name)]).await;
-        (browser, answer)
+        let response = browser.visit(&url, &[("login", name)]).await;
+        (browser, response)
     }
 
     async fn sign_in(&self, provider: &str, name: &str) -> Browser {
-        let (browser, answer) = self.try_sign_in(provider, name).await;
-        assert_says(&answer, 303, "");
+        let (browser, response) = self.try_sign_in(provider, name).await;
+        assert_response(&response, 303, "");
         browser
     }
 
@@ -110,9 +110,9 @@ impl Fixture {
 }
 
 #[track_caller]
-fn assert_says(answer: &ApiResponse, status: u16, words: &str) {
+fn assert_response(response: &ApiResponse, status: u16, words: &str) {
     assert!(
-        answer.status == status && answer.body.contains(words),
-        "expected {status} with {words:?}: {answer:?}"
+        response.status == status && response.body.contains(words),
+        "expected {status} with {words:?}: {response:?}"
     );
 }

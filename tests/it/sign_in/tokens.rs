@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use reqwest::Method;
 use serde_json::json;
 
-use super::{Fixture, assert_says};
+use super::{Fixture, assert_response};
 use crate::support::api::ApiResponse;
 use crate::support::browser::{Browser, Step};
 use crate::support::now_ms;
@@ -16,36 +16,36 @@ use crate::support::provider::CLIENT_SECRET;
 
 #[test]
 fn access_tokens_are_checked_while_their_provider_rotates_keys_is_slow_or_down() {
-    Fixture::run(1, async |site| {
-        site.only_signatures_of_the_providers_keys_count().await;
-        site.every_claim_is_checked().await;
-        site.an_opaque_token_is_sent_only_to_a_provider_that_is_named().await;
-        site.new_keys_are_found_and_cached_ones_outlast_the_provider().await;
+    Fixture::run(1, async |fixture| {
+        fixture.only_signatures_of_the_providers_keys_count().await;
+        fixture.every_claim_is_checked().await;
+        fixture.an_opaque_token_is_sent_only_to_a_provider_that_is_named().await;
+        fixture.new_keys_are_found_and_cached_ones_outlast_the_provider().await;
     });
 }
 
 impl Fixture {
-    async fn who(&self, token: &str) -> ApiResponse {
+    async fn whoami(&self, token: &str) -> ApiResponse {
         self.get_with(token, "/session", None).await
     }
 
     async fn only_signatures_of_the_providers_keys_count(&self) {
         for algorithm in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "EdDSA"] {
             let token = self.provider.token_signed_with(algorithm, json!({})).await;
-            assert_says(&self.who(&token).await, 200, "platform-admin");
+            assert_response(&self.whoami(&token).await, 200, "platform-admin");
         }
         assert_eq!(self.provider.control("fetches", json!({})).await, 1);
         let shared_secret = self.provider.token_signed_with("HS256", json!({})).await;
-        assert_says(&self.who(&shared_secret).await, 401, "algorithm");
+        assert_response(&self.whoami(&shared_secret).await, 401, "algorithm");
         let of_ann = shared_secret.split('.').nth(1).expect("a payload");
         let unsigned = format!("{}.{of_ann}.", URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#));
-        assert_says(&self.who(&unsigned).await, 401, "algorithm");
+        assert_response(&self.whoami(&unsigned).await, 401, "algorithm");
 
         let of_bob = self.provider.token(json!({"sub": "bob"})).await;
         let altered = of_bob.replace(of_bob.split('.').nth(1).expect("a payload"), of_ann);
         let began = Instant::now();
-        for answer in join_all((0..20).map(|_| self.who(&altered))).await {
-            assert_says(&answer, 401, "signature");
+        for response in join_all((0..20).map(|_| self.whoami(&altered))).await {
+            assert_response(&response, 401, "signature");
         }
         let fetches = self.provider.control("fetches", json!({})).await.as_u64().expect("a count");
         assert!(fetches <= 2 + began.elapsed().as_secs(), "keys were fetched {fetches} times");
@@ -69,7 +69,7 @@ impl Fixture {
             (json!({"events": {}}), 401, "event"),
             (json!({"cnf": {}}), 401, "bound to a key"),
         ] {
-            assert_says(&self.who(&self.provider.token(claims).await).await, status, words);
+            assert_response(&self.whoami(&self.provider.token(claims).await).await, status, words);
         }
     }
 
@@ -82,39 +82,43 @@ impl Fixture {
             .await
             .json();
         let token = issued["access_token"].as_str().expect("a machine's token");
-        assert_says(&self.who(token).await, 401, "");
-        assert_says(&self.get_with(token, "/session", Some("sso")).await, 200, "sub:gateway");
-        assert_says(&self.get_with("made-up", "/session", Some("sso")).await, 401, "not an active");
+        assert_response(&self.whoami(token).await, 401, "");
+        assert_response(&self.get_with(token, "/session", Some("sso")).await, 200, "sub:gateway");
+        assert_response(
+            &self.get_with("made-up", "/session", Some("sso")).await,
+            401,
+            "not an active",
+        );
         let padded = self.provider.token(json!({})).await + "==";
-        assert_says(&self.get_with(&padded, "/session", Some("sso")).await, 401, "malformed");
+        assert_response(&self.get_with(&padded, "/session", Some("sso")).await, 401, "malformed");
     }
 
     async fn new_keys_are_found_and_cached_ones_outlast_the_provider(&self) {
         let withdrawn = self.provider.token(json!({})).await;
         self.provider.control("rotate", json!({})).await;
         let known = self.provider.token(json!({})).await;
-        assert_says(&self.who(&known).await, 200, "");
-        assert_says(&self.who(&withdrawn).await, 401, "signature");
+        assert_response(&self.whoami(&known).await, 200, "");
+        assert_response(&self.whoami(&withdrawn).await, 401, "signature");
 
         self.faults(json!({"delay_ms": 60_000})).await;
-        let mut waiting = Box::pin(self.who(&withdrawn));
+        let mut waiting = Box::pin(self.whoami(&withdrawn));
         let mut served = 0;
         let late = loop {
             tokio::select! {
                 late = &mut waiting => break late,
-                answer = self.who(&known) => assert_says(&answer, 200, ""),
+                response = self.whoami(&known) => assert_response(&response, 200, ""),
             }
             served += 1;
         };
-        assert_says(&late, 503, "did not respond within");
+        assert_response(&late, 503, "did not respond within");
         assert!(served > 10, "only {served} requests completed while one waited for the provider");
 
         self.faults(json!({"down": true})).await;
-        assert_says(
+        assert_response(
             &self.send(Method::POST, "/access/idps/sso/check", json!({})).await,
             200,
             "failed to reach",
         );
-        assert_says(&self.who(&known).await, 200, "");
+        assert_response(&self.whoami(&known).await, 200, "");
     }
 }

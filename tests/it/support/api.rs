@@ -46,13 +46,13 @@ pub enum WriteOutcome {
     /// The gateway acknowledged the write.
     Done,
     /// The write certainly had no effect.
-    Refused(String),
+    Rejected(String),
     /// The write may have been applied.
     Unknown(String),
 }
 
 /// How long a read may wait for a leader.
-const READ_LIMIT: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Api {
     /// Creates a client for these nodes.
@@ -117,8 +117,8 @@ impl Api {
         let mut last = String::new();
         for _ in 0..self.urls.len() {
             match self.get(path).await {
-                Ok(answer) if answer.status == 200 => return Ok(answer.json()),
-                Ok(answer) => last = format!("{} {}", answer.status, answer.body),
+                Ok(response) if response.status == 200 => return Ok(response.json()),
+                Ok(response) => last = format!("{} {}", response.status, response.body),
                 Err(error) => last = error,
             }
         }
@@ -127,7 +127,7 @@ impl Api {
 
     /// Retries a GET until it returns 200, because reads fail during an election. Returns the JSON body.
     pub async fn read(&self, path: &str) -> Value {
-        super::wait_for(&format!("GET {path}"), READ_LIMIT, || self.get_json(path)).await
+        super::wait_for(&format!("GET {path}"), READ_TIMEOUT, || self.get_json(path)).await
     }
 
     /// Retries a POST with the same idempotency key for up to a minute, until it returns 200 or 201.
@@ -136,11 +136,11 @@ impl Api {
         getrandom::fill(&mut key).expect("random bytes");
         let key = hex::encode(key);
         super::wait_for(&format!("POST {path}"), Duration::from_secs(60), || async {
-            let answer =
+            let response =
                 self.send(Method::POST, path, Some(body), &[("idempotency-key", &key)]).await?;
-            match answer.status {
-                200 | 201 => Ok(answer.json()),
-                status => Err(format!("{status} {}", answer.body)),
+            match response.status {
+                200 | 201 => Ok(response.json()),
+                status => Err(format!("{status} {}", response.body)),
             }
         })
         .await
@@ -148,7 +148,7 @@ impl Api {
 
     /// Retries a PATCH until it is acknowledged. The change must be idempotent.
     pub async fn patch(&self, path: &str, body: &Value) {
-        super::wait_for(&format!("PATCH {path}"), READ_LIMIT, || async {
+        super::wait_for(&format!("PATCH {path}"), READ_TIMEOUT, || async {
             match self.patch_once(path, body).await {
                 WriteOutcome::Done => Ok(()),
                 other => Err(other),
@@ -160,11 +160,13 @@ impl Api {
     /// Sends a PATCH once, without retrying, and returns the outcome.
     pub async fn patch_once(&self, path: &str, body: &Value) -> WriteOutcome {
         match self.send(Method::PATCH, path, Some(body), &[]).await {
-            Ok(answer) if answer.status == 200 => WriteOutcome::Done,
-            Ok(answer) if answer.status == 504 || answer.status == 500 => {
-                WriteOutcome::Unknown(answer.body)
+            Ok(response) if response.status == 200 => WriteOutcome::Done,
+            Ok(response) if response.status == 504 || response.status == 500 => {
+                WriteOutcome::Unknown(response.body)
             }
-            Ok(answer) => WriteOutcome::Refused(format!("{} {}", answer.status, answer.body)),
+            Ok(response) => {
+                WriteOutcome::Rejected(format!("{} {}", response.status, response.body))
+            }
             Err(error) => WriteOutcome::Unknown(error),
         }
     }
@@ -173,11 +175,11 @@ impl Api {
     pub async fn remove_member(&self, node_id: &str) {
         let path = format!("/cluster/members/{node_id}");
         super::wait_for(&format!("DELETE {path}"), Duration::from_secs(60), || async {
-            let answer = self.send(Method::DELETE, &path, None, &[]).await?;
+            let response = self.send(Method::DELETE, &path, None, &[]).await?;
             // If a response was lost, the retry finds the member already removed.
             let is_gone =
-                matches!(answer.json()["code"].as_str(), Some("node_removed" | "not_a_member"));
-            if answer.status == 200 || is_gone { Ok(()) } else { Err(answer.body) }
+                matches!(response.json()["code"].as_str(), Some("node_removed" | "not_a_member"));
+            if response.status == 200 || is_gone { Ok(()) } else { Err(response.body) }
         })
         .await;
     }

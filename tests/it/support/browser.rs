@@ -79,8 +79,8 @@ impl Browser {
 
     /// Like [`Browser::visit`], but stops before the callback request to the gateway and returns it unsent.
     pub async fn until_callback(&mut self, url: &str, typed: &[(&str, &str)]) -> Step {
-        let (answer, next) = self.walk(url, typed, "/session/callback/").await;
-        next.unwrap_or_else(|| panic!("the sign-in ended early: {answer:?}"))
+        let (response, next) = self.walk(url, typed, "/session/callback/").await;
+        next.unwrap_or_else(|| panic!("the sign-in ended early: {response:?}"))
     }
 
     async fn walk(
@@ -91,23 +91,23 @@ impl Browser {
     ) -> (ApiResponse, Option<Step>) {
         let mut step = Step::get(url);
         for _ in 0..STEPS_MAX {
-            let answer = self.send(&step).await;
-            match following(&step, &answer, typed) {
+            let response = self.send(&step).await;
+            match following(&step, &response, typed) {
                 Some(next) if !next.url.path().starts_with(stop) => step = next,
-                next => return (answer, next),
+                next => return (response, next),
             }
         }
         panic!("too many redirects at {step:?}")
     }
 }
 
-fn following(step: &Step, answer: &ApiResponse, typed: &[(&str, &str)]) -> Option<Step> {
-    if let Some(location) = answer.header("location") {
-        let form = step.form.clone().filter(|_| answer.status == 307);
+fn following(step: &Step, response: &ApiResponse, typed: &[(&str, &str)]) -> Option<Step> {
+    if let Some(location) = response.header("location") {
+        let form = step.form.clone().filter(|_| response.status == 307);
         return Some(Step { url: step.url.join(location).ok()?, form });
     }
-    let url = step.url.join(&attribute(tags(&answer.body, "form").next()?, "action")?).ok()?;
-    let fields = tags(&answer.body, "input").filter_map(|input| {
+    let url = step.url.join(&attribute(tags(&response.body, "form").next()?, "action")?).ok()?;
+    let fields = tags(&response.body, "input").filter_map(|input| {
         let name = attribute(input, "name")?;
         let typed =
             typed.iter().find(|(field, _)| *field == name).map(|(_, text)| (*text).to_owned());

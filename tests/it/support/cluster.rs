@@ -23,8 +23,8 @@ pub const CLUSTER_TOKEN: &str = "canary-cluster-token-93ab";
 /// The KEK shared by all nodes of a test cluster.
 pub const KEK: &str = "8d1f0c7be2a94356a7c1d0e4f98b2736451e0fd3c2b1a09f8e7d6c5b4a392817";
 
-/// The minimum and maximum election timeout of [`Cluster::calm`], in milliseconds.
-pub const CALM_ELECTION_MS: (u64, u64) = (1_000, 2_000);
+/// The minimum and maximum election timeout of [`Cluster::relax_timeouts`], in milliseconds.
+pub const RELAXED_ELECTION_MS: (u64, u64) = (1_000, 2_000);
 
 /// A cluster under test.
 pub struct Cluster {
@@ -50,7 +50,7 @@ pub struct NodeProcess {
     /// The binary to run the next time the node starts.
     pub binary: PathBuf,
     /// A command that wraps the node's command, such as `nsenter` or `strace`.
-    pub through: Vec<String>,
+    pub wrapper: Vec<String>,
     host: String,
     environment: BTreeMap<String, String>,
     child: Option<Child>,
@@ -65,7 +65,7 @@ pub struct NodeLocation {
     /// The node's data directory.
     pub data: PathBuf,
     /// A command that wraps the node's command; empty for none.
-    pub through: Vec<String>,
+    pub wrapper: Vec<String>,
 }
 
 impl Cluster {
@@ -74,12 +74,12 @@ impl Cluster {
         Self::prepare_with(count, |root, number| root.join(format!("node-{number}")))
     }
 
-    /// Prepares nodes whose data directories `place` chooses from the root and the node's number.
-    pub fn prepare_with(count: usize, place: impl Fn(&Path, usize) -> PathBuf) -> Self {
+    /// Prepares nodes whose data directories `location` chooses from the root and the node's number.
+    pub fn prepare_with(count: usize, location: impl Fn(&Path, usize) -> PathBuf) -> Self {
         Self::prepare_at(count, |root, number| NodeLocation {
             host: "127.0.0.1".to_owned(),
-            data: place(root, number),
-            through: Vec::new(),
+            data: location(root, number),
+            wrapper: Vec::new(),
         })
     }
 
@@ -88,35 +88,36 @@ impl Cluster {
         let mut cluster = Self::prepare_at(network.nodes(), |root, number| NodeLocation {
             host: Network::address(number),
             data: root.join(format!("node-{number}")),
-            through: network.enter(number),
+            wrapper: network.enter(number),
         });
         cluster.set("PEAT_ALLOW_PLAIN_HTTP", "true");
         cluster
     }
 
-    /// Prepares nodes at the locations that `place` derives from the root and the node's number.
-    pub fn prepare_at(count: usize, place: impl Fn(&Path, usize) -> NodeLocation) -> Self {
+    /// Prepares nodes at the locations that `location` derives from the root and the node's number.
+    pub fn prepare_at(count: usize, location: impl Fn(&Path, usize) -> NodeLocation) -> Self {
         let root = tempfile::tempdir().expect("a temporary directory");
         let sinks = root.path().join("sinks");
         std::fs::create_dir_all(&sinks).expect("the sink directory");
         let numbered: Vec<_> = (1..=count)
             .map(|number| {
-                let place = place(root.path(), number);
-                (number, place, ports::free(), ports::free(), PortRange::claim())
+                let location = location(root.path(), number);
+                (number, location, ports::free(), ports::free(), PortRange::claim())
             })
             .collect();
-        let hosts: Vec<_> = numbered.iter().map(|(_, place, ..)| place.host.clone()).collect();
+        let hosts: Vec<_> =
+            numbered.iter().map(|(_, location, ..)| location.host.clone()).collect();
         let authority = TestCa::new("test cluster");
         certificates::write(root.path(), certificates::CA, &authority.pem);
         authority.sign_for(&hosts, 2100).write(root.path());
         let peers: Vec<_> = numbered
             .iter()
-            .map(|(_, place, _, peer, _)| format!("{}:{peer}", place.host))
+            .map(|(_, location, _, peer, _)| format!("{}:{peer}", location.host))
             .collect();
         let nodes = numbered
             .into_iter()
-            .map(|(number, place, http_port, peer_port, mesh_ports)| {
-                let NodeLocation { host, data, through } = place;
+            .map(|(number, location, http_port, peer_port, mesh_ports)| {
+                let NodeLocation { host, data, wrapper } = location;
                 let tls = |name: &str| root.path().join(name).display().to_string();
                 let environment = BTreeMap::from(
                     [
@@ -146,7 +147,7 @@ impl Cluster {
                     data,
                     log: root.path().join(format!("node-{number}.log")),
                     binary: PathBuf::from(BINARY),
-                    through,
+                    wrapper,
                     host,
                     environment,
                     child: None,
@@ -165,19 +166,19 @@ impl Cluster {
         cluster
     }
 
-    /// Like [`Cluster::start`], with the timeouts of [`Cluster::calm`].
-    pub async fn start_calm(count: usize) -> Self {
+    /// Like [`Cluster::start`], with the timeouts of [`Cluster::relax_timeouts`].
+    pub async fn start_relaxed(count: usize) -> Self {
         let mut cluster = Self::prepare(count);
-        cluster.calm();
+        cluster.relax_timeouts();
         cluster.start_all();
         cluster.wait_ready().await;
         cluster
     }
 
     /// Increases the nodes' timeouts, so that CPU and disk load from other tests doesn't depose a leader.
-    pub fn calm(&mut self) {
-        self.set("PEAT_ELECTION_TIMEOUT_MS_MIN", &CALM_ELECTION_MS.0.to_string());
-        self.set("PEAT_ELECTION_TIMEOUT_MS_MAX", &CALM_ELECTION_MS.1.to_string());
+    pub fn relax_timeouts(&mut self) {
+        self.set("PEAT_ELECTION_TIMEOUT_MS_MIN", &RELAXED_ELECTION_MS.0.to_string());
+        self.set("PEAT_ELECTION_TIMEOUT_MS_MAX", &RELAXED_ELECTION_MS.1.to_string());
         self.set("PEAT_DISK_STALL_MS", "20000");
     }
 
@@ -202,9 +203,9 @@ impl Cluster {
     pub async fn wait_ready(&mut self) {
         for number in 0..self.nodes.len() {
             let api = self.api(number);
-            wait_for(&format!("node {} to be ready", number + 1), FORM_LIMIT, || async {
-                let answer = api.get("/readyz").await?;
-                if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+            wait_for(&format!("node {} to be ready", number + 1), READY_TIMEOUT, || async {
+                let response = api.get("/readyz").await?;
+                if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
             })
             .await;
         }
@@ -224,7 +225,7 @@ impl Cluster {
     /// Waits for a leader that a quorum agrees on; returns its position.
     pub async fn leader(&self) -> usize {
         let any = self.any();
-        wait_for("a leader", FORM_LIMIT, || async {
+        wait_for("a leader", READY_TIMEOUT, || async {
             let cluster = any.get_json("/cluster").await?;
             let leader = cluster["leader"].as_str().ok_or("no leader")?.to_owned();
             let address = cluster["nodes"]
@@ -236,7 +237,7 @@ impl Cluster {
                 .ok_or_else(|| format!("{leader} doesn't have the leader role: {cluster}"))?;
             self.nodes
                 .iter()
-                .position(|node| node.url() == address && node.runs())
+                .position(|node| node.url() == address && node.is_started())
                 .ok_or_else(|| format!("no running node at {address}"))
         })
         .await
@@ -244,7 +245,7 @@ impl Cluster {
 
     /// Waits until all running nodes have applied the same index and have the same state hash.
     pub async fn wait_equal(&self) {
-        let running: Vec<_> = self.nodes.iter().filter(|node| node.runs()).collect();
+        let running: Vec<_> = self.nodes.iter().filter(|node| node.is_started()).collect();
         let any = Api::new(running.iter().map(|node| node.url()).collect());
         wait_for("equal state on all nodes", Duration::from_secs(30), || async {
             let cluster = any.get_json("/cluster").await?;
@@ -262,7 +263,7 @@ impl Cluster {
 }
 
 /// Timeout for a cluster to form or to elect a leader.
-const FORM_LIMIT: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl NodeProcess {
     /// Returns the URL of the node's API.
@@ -281,18 +282,18 @@ impl NodeProcess {
     }
 
     /// Sets the data directory for the node's next start.
-    pub fn place(&mut self, data: PathBuf) {
+    pub fn set_data_dir(&mut self, data: PathBuf) {
         self.set("PEAT_GATEWAY_DATA_DIR", &data.display().to_string());
         self.data = data;
     }
 
     /// Starts the node's process, unless it is running.
     pub fn start(&mut self) {
-        if self.runs() {
+        if self.is_started() {
             return;
         }
         let log = File::options().create(true).append(true).open(&self.log).expect("the log file");
-        let mut command = command_through(&self.through, &self.binary);
+        let mut command = wrapped_command(&self.wrapper, &self.binary);
         command.arg("serve").envs(&self.environment);
         self.child = Some(
             command
@@ -305,7 +306,7 @@ impl NodeProcess {
     }
 
     /// Whether the test has started the node and not yet collected its exit. A crashed node still counts.
-    pub fn runs(&self) -> bool {
+    pub fn is_started(&self) -> bool {
         self.child.is_some()
     }
 
@@ -325,7 +326,7 @@ impl NodeProcess {
     }
 
     /// Whether the node has no live process.
-    pub fn has_ended(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         match self.child.as_mut().map(Child::try_wait) {
             Some(status) => status.expect("the process status").is_some(),
             None => true,
@@ -353,7 +354,7 @@ impl NodeProcess {
     }
 
     /// Sends SIGHUP, so that the node reloads its certificate and token files.
-    pub fn hang_up(&self) {
+    pub fn send_sighup(&self) {
         self.signal(Signal::HUP);
     }
 
@@ -420,13 +421,13 @@ impl Drop for NodeProcess {
 
 /// Returns a command for the gateway's binary that inherits no `PEAT_` variable.
 pub fn command() -> Command {
-    command_through(&[], Path::new(BINARY))
+    wrapped_command(&[], Path::new(BINARY))
 }
 
 /// Returns a command that runs `binary` through a wrapper. The wrapper must `exec` the binary, so that signals to the
 /// child reach the gateway.
-fn command_through(through: &[String], binary: &Path) -> Command {
-    let mut command = match through {
+fn wrapped_command(wrapper: &[String], binary: &Path) -> Command {
+    let mut command = match wrapper {
         [] => Command::new(binary),
         [program, arguments @ ..] => {
             let mut command = Command::new(program);

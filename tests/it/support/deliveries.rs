@@ -33,18 +33,18 @@ pub async fn create_file_and_webhook(
 }
 
 /// Checks that every change appears exactly once, without sequence gaps, and in write order per document.
-pub fn check_journal(journal: &[Value], truth: &BTreeMap<String, Vec<String>>) {
+pub fn check_journal(journal: &[Value], expected_changes: &BTreeMap<String, Vec<String>>) {
     let mut by_document: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut ids = BTreeSet::new();
-    for (place, event) in journal.iter().enumerate() {
-        assert_eq!(event["sequence"], place as u64 + 1, "the sequence has a gap");
+    for (index, event) in journal.iter().enumerate() {
+        assert_eq!(event["sequence"], index as u64 + 1, "the sequence has a gap");
         assert!(ids.insert(text(event, "event_id")), "an event is journaled twice: {event}");
         let document = by_document.entry(text(event, "document_id")).or_default();
         document.push(text(event, "change_hash"));
         assert_eq!(event["document_sequence"], document.len() as u64, "{event}");
     }
-    assert_eq!(by_document.keys().collect::<Vec<_>>(), truth.keys().collect::<Vec<_>>());
-    for (document, written) in truth {
+    assert_eq!(by_document.keys().collect::<Vec<_>>(), expected_changes.keys().collect::<Vec<_>>());
+    for (document, written) in expected_changes {
         assert_eq!(&by_document[document], written, "{document}");
     }
 }
@@ -113,7 +113,7 @@ pub fn text(value: &Value, field: &str) -> String {
 }
 
 /// A watch must take more cursor samples than this to be meaningful.
-const LOOKS_MIN: u64 = 10;
+const SAMPLES_MIN: u64 = 10;
 
 /// Polls sink cursors, and fails if one moves backward.
 pub struct CursorWatch {
@@ -125,11 +125,11 @@ impl CursorWatch {
     /// Starts polling the cursors of these `acme` sinks.
     pub fn start(any: Api, sinks: Vec<String>) -> Self {
         let running = Arc::new(AtomicBool::new(true));
-        let go_on = running.clone();
+        let is_running = running.clone();
         let task = tokio::spawn(async move {
             let mut newest: BTreeMap<String, u64> = BTreeMap::new();
-            let mut looks = 0;
-            while go_on.load(Ordering::SeqCst) {
+            let mut samples = 0;
+            while is_running.load(Ordering::SeqCst) {
                 for sink in &sinks {
                     let path = format!("/orgs/acme/sinks/{sink}/cursor");
                     let Ok(cursor) = any.get_json(&path).await else { continue };
@@ -137,11 +137,11 @@ impl CursorWatch {
                     let before = newest.entry(sink.clone()).or_default();
                     assert!(now >= *before, "the cursor of {sink} went from {before} to {now}");
                     *before = now;
-                    looks += 1;
+                    samples += 1;
                 }
                 tokio::time::sleep(super::POLL_INTERVAL).await;
             }
-            looks
+            samples
         });
         Self { running, task }
     }
@@ -149,7 +149,7 @@ impl CursorWatch {
     /// Stops the watch. Fails if a cursor moved backward, or if there were too few samples.
     pub async fn finish(self) {
         self.running.store(false, Ordering::SeqCst);
-        let looks = self.task.await.expect("no cursor moved backward");
-        assert!(looks > LOOKS_MIN, "cursors were sampled only {looks} times");
+        let samples = self.task.await.expect("no cursor moved backward");
+        assert!(samples > SAMPLES_MIN, "cursors were sampled only {samples} times");
     }
 }

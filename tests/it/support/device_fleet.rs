@@ -22,7 +22,7 @@ pub const FORMATION: &str = "field";
 /// Writes per second per device.
 const WRITES_PER_SECOND: u64 = 400;
 /// Number of writes between a writer's pauses.
-const WRITES_AT_ONCE: usize = 20;
+const WRITES_PER_BURST: usize = 20;
 
 /// The devices of one formation.
 pub struct DeviceFleet {
@@ -98,8 +98,9 @@ impl DeviceFleet {
         let formation = json!({ "app_id": FORMATION, "static_peers": peers });
         any.create(&format!("/orgs/{org}/formations"), &formation).await;
         let path = format!("/orgs/{org}/formations/{FORMATION}/credentials");
-        let answer = wait_for("credentials", Duration::from_secs(20), || any.get_json(&path)).await;
-        let bytes = answer["credentials"].as_str().expect("credentials in base64");
+        let response =
+            wait_for("credentials", Duration::from_secs(20), || any.get_json(&path)).await;
+        let bytes = response["credentials"].as_str().expect("credentials in base64");
         let bytes = STANDARD.decode(bytes).expect("base64");
         let credentials = Credentials::decode(&bytes).expect("credentials");
         let secret = credentials.formation_secret().clone();
@@ -191,7 +192,7 @@ async fn write(
     documents: usize,
     ledger: Arc<Mutex<Ledger>>,
 ) {
-    let pause = Duration::from_millis(1_000 * WRITES_AT_ONCE as u64 / WRITES_PER_SECOND);
+    let pause = Duration::from_millis(1_000 * WRITES_PER_BURST as u64 / WRITES_PER_SECOND);
     for step in 0..changes {
         let key = format!("sensors:unit-{number}-{}", step % documents);
         let fields =
@@ -207,7 +208,7 @@ async fn write(
             .entry(key)
             .or_default()
             .push(hashes[0].to_string());
-        if step % WRITES_AT_ONCE == WRITES_AT_ONCE - 1 {
+        if step % WRITES_PER_BURST == WRITES_PER_BURST - 1 {
             tokio::time::sleep(pause).await;
         }
     }

@@ -100,12 +100,12 @@ impl Disk {
         let filled = rustix::fs::fallocate(&file, flags, begin, wanted.max(1));
         assert!(filled.is_ok() || free_mib == 0, "the disk can be filled: {filled:?}");
         if free_mib == 0 {
-            self.fill_the_rest(&file);
+            self.fill_remaining(&file);
         }
     }
 
     /// Fills the remaining space with progressively smaller writes, because a large allocation is all or nothing.
-    fn fill_the_rest(&self, mut file: &std::fs::File) {
+    fn fill_remaining(&self, mut file: &std::fs::File) {
         use std::io::Write;
         for bytes in [1 << 20, 64 << 10, 4 << 10] {
             let chunk = vec![0; bytes];

@@ -9,15 +9,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Nanoseconds since the history began, or any other clock that all clients share.
-pub type Moment = u128;
+pub type Timestamp = u128;
 
 /// One client operation and its result.
 #[derive(Clone, Debug)]
 pub struct Operation {
     /// When the client sent the request.
-    pub began: Moment,
+    pub began: Timestamp,
     /// When the client received the response.
-    pub ended: Moment,
+    pub ended: Timestamp,
     /// The number of the register that was read or written.
     pub register: usize,
     /// The operation and its outcome.
@@ -32,7 +32,7 @@ pub enum Action {
     /// A write that may have taken effect.
     Unknown(String),
     /// A write that was rejected.
-    Refused(String),
+    Rejected(String),
     /// A linearizable read: the value, and the index that it reflects.
     Read(String, u64),
 }
@@ -41,7 +41,7 @@ impl Operation {
     fn index(&self) -> Option<u64> {
         match &self.action {
             Action::Wrote(_, index) | Action::Read(_, index) => Some(*index),
-            Action::Unknown(_) | Action::Refused(_) => None,
+            Action::Unknown(_) | Action::Rejected(_) => None,
         }
     }
 }
@@ -54,7 +54,7 @@ pub struct Totals {
     /// Writes of unknown outcome.
     pub unknown: usize,
     /// The number of writes that certainly had no effect.
-    pub refused: usize,
+    pub rejected: usize,
     /// The number of reads that succeeded.
     pub read: usize,
 }
@@ -69,7 +69,7 @@ pub fn check(operations: &[Operation], initial: &str) -> Result<Totals, String> 
         match operation.action {
             Action::Wrote(..) => totals.written += 1,
             Action::Unknown(_) => totals.unknown += 1,
-            Action::Refused(_) => totals.refused += 1,
+            Action::Rejected(_) => totals.rejected += 1,
             Action::Read(..) => totals.read += 1,
         }
     }
@@ -122,7 +122,7 @@ fn check_time(operations: &[Operation]) -> Result<(), String> {
 /// Replays a register's writes and reads in index order, tracking its value.
 fn check_register(operations: &[&Operation], initial: &str) -> Result<(), String> {
     let mut acknowledged = BTreeSet::from([initial]);
-    let mut began: BTreeMap<&str, Moment> = BTreeMap::new();
+    let mut began: BTreeMap<&str, Timestamp> = BTreeMap::new();
     // A read at the index of a write comes after it.
     let mut events = Vec::new();
     for operation in operations {
@@ -134,7 +134,7 @@ fn check_register(operations: &[&Operation], initial: &str) -> Result<(), String
             Action::Unknown(value) => {
                 began.insert(value, operation.began);
             }
-            Action::Refused(_) => {}
+            Action::Rejected(_) => {}
             Action::Read(value, index) => events.push((*index, true, value.as_str(), *operation)),
         }
     }
@@ -168,7 +168,7 @@ fn check_register(operations: &[&Operation], initial: &str) -> Result<(), String
 mod tests {
     use super::*;
 
-    fn operation(began: Moment, ended: Moment, action: Action) -> Operation {
+    fn operation(began: Timestamp, ended: Timestamp, action: Action) -> Operation {
         Operation { began, ended, register: 0, action }
     }
 
@@ -180,7 +180,7 @@ mod tests {
         Action::Read(value.to_owned(), index)
     }
 
-    fn refused(history: Vec<Operation>, because: &str) {
+    fn assert_violation(history: Vec<Operation>, because: &str) {
         let error = check(&history, "0").expect_err("this history has a fault");
         assert!(error.contains(because), "{error}");
     }
@@ -196,35 +196,38 @@ mod tests {
             operation(8, 9, read("a", 5)),
             operation(10, 11, read("b", 7)),
             operation(12, 13, wrote("c", 9)),
-            operation(14, 15, Action::Refused("d".to_owned())),
+            operation(14, 15, Action::Rejected("d".to_owned())),
             operation(16, 17, read("c", 9)),
         ];
         let totals = check(&history, "0").expect("the history is linearizable");
-        assert_eq!(totals, Totals { written: 2, unknown: 1, refused: 1, read: 5 });
+        assert_eq!(totals, Totals { written: 2, unknown: 1, rejected: 1, read: 5 });
     }
 
     #[test]
     fn every_kind_of_fault_in_a_history_is_found() {
         let a = || operation(0, 1, wrote("a", 5));
         let b = || operation(2, 3, wrote("b", 6));
-        refused(vec![a(), operation(2, 3, read("0", 4))], "went back in time");
-        refused(vec![a(), operation(2, 3, read("0", 5))], "a was written by then");
-        refused(vec![a(), b(), operation(4, 5, read("a", 6))], "b was written by then");
-        refused(vec![a(), operation(2, 3, wrote("b", 4))], "went back in time");
-        refused(vec![a(), operation(0, 9, wrote("b", 5))], "two writes at one index");
-        let never = operation(4, 5, Action::Refused("x".to_owned()));
-        refused(vec![a(), never, operation(6, 7, read("x", 7))], "never written");
+        assert_violation(vec![a(), operation(2, 3, read("0", 4))], "went back in time");
+        assert_violation(vec![a(), operation(2, 3, read("0", 5))], "a was written by then");
+        assert_violation(vec![a(), b(), operation(4, 5, read("a", 6))], "b was written by then");
+        assert_violation(vec![a(), operation(2, 3, wrote("b", 4))], "went back in time");
+        assert_violation(vec![a(), operation(0, 9, wrote("b", 5))], "two writes at one index");
+        let never = operation(4, 5, Action::Rejected("x".to_owned()));
+        assert_violation(vec![a(), never, operation(6, 7, read("x", 7))], "never written");
         let late = operation(9, 10, Action::Unknown("x".to_owned()));
-        refused(vec![a(), late, operation(6, 7, read("x", 7))], "before it was written");
+        assert_violation(vec![a(), late, operation(6, 7, read("x", 7))], "before it was written");
         // A write with an unknown outcome has taken effect once a read observes it.
         let seen = || {
             let unknown = operation(2, 20, Action::Unknown("x".to_owned()));
             vec![a(), unknown, operation(3, 4, read("x", 7))]
         };
-        refused([seen(), vec![operation(5, 6, read("a", 8))]].concat(), "x was written by then");
+        assert_violation(
+            [seen(), vec![operation(5, 6, read("a", 8))]].concat(),
+            "x was written by then",
+        );
         let over = vec![operation(5, 6, wrote("b", 8)), operation(7, 8, read("x", 9))];
-        refused([seen(), over].concat(), "came back");
+        assert_violation([seen(), over].concat(), "came back");
         let two = vec![operation(3, 4, read("a", 7))];
-        refused([seen(), two].concat(), "x was written by then");
+        assert_violation([seen(), two].concat(), "x was written by then");
     }
 }

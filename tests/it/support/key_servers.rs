@@ -13,9 +13,9 @@ use super::certificates::{self, TestCa};
 use super::{not_run, ports, root, wait_for};
 
 /// The exit code of a `.ci` script whose program is unavailable on this machine.
-const CANNOT_BE_HAD: i32 = 3;
+const EXIT_UNAVAILABLE: i32 = 3;
 /// Timeout for a server to start responding.
-const START_LIMIT: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The root token of a test's Vault.
 pub const VAULT_ROOT: &str = "canary-vault-root";
 
@@ -23,17 +23,17 @@ pub const VAULT_ROOT: &str = "canary-vault-root";
 pub fn program(script: &str, what: &str) -> Option<PathBuf> {
     let script_path = root().join(".ci").join(script);
     let output = Command::new(script_path).output().expect("the script can be run");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     match output.status.code() {
         Some(0) => {
             let path = String::from_utf8(output.stdout).expect("a path");
             Some(PathBuf::from(path.lines().last().expect("a path").trim()))
         }
-        Some(CANNOT_BE_HAD) => {
-            not_run(what, said.trim());
+        Some(EXIT_UNAVAILABLE) => {
+            not_run(what, stderr.trim());
             None
         }
-        _ => panic!(".ci/{script} failed: {}\n{said}", output.status),
+        _ => panic!(".ci/{script} failed: {}\n{stderr}", output.status),
     }
 }
 
@@ -98,7 +98,7 @@ impl Vault {
             .expect("vault starts");
         let (url, tls_url) = (format!("http://{address}"), format!("https://{tls_address}"));
         let vault = Self { url, tls_url, authority, process: Process(child), home };
-        wait_for("vault", START_LIMIT, || vault.try_call(Method::GET, "sys/health", Value::Null))
+        wait_for("vault", START_TIMEOUT, || vault.try_call(Method::GET, "sys/health", Value::Null))
             .await;
         vault.call(Method::POST, "sys/mounts/transit", json!({ "type": "transit" })).await;
         Some(vault)
@@ -164,9 +164,9 @@ impl Vault {
         if !body.is_null() {
             request = request.json(&body);
         }
-        let answer = request.send().await.map_err(|error| error.to_string())?;
-        let status = answer.status();
-        let text = answer.text().await.map_err(|error| error.to_string())?;
+        let response = request.send().await.map_err(|error| error.to_string())?;
+        let status = response.status();
+        let text = response.text().await.map_err(|error| error.to_string())?;
         if !status.is_success() {
             return Err(format!("{status} {text}"));
         }
@@ -205,14 +205,14 @@ impl Kms {
             .spawn()
             .expect("moto_server starts");
         let kms = Self { url: format!("http://127.0.0.1:{port}"), _process: Process(child) };
-        wait_for("moto_server", START_LIMIT, || kms.call("ListKeys", json!({}))).await;
+        wait_for("moto_server", START_TIMEOUT, || kms.call("ListKeys", json!({}))).await;
         Some(kms)
     }
 
     /// Creates a key and returns its ARN.
     pub async fn make_key(&self) -> String {
-        let made = self.call("CreateKey", json!({})).await.expect("a key is created");
-        made["KeyMetadata"]["Arn"].as_str().expect("it has an ARN").to_owned()
+        let created = self.call("CreateKey", json!({})).await.expect("a key is created");
+        created["KeyMetadata"]["Arn"].as_str().expect("it has an ARN").to_owned()
     }
 
     /// Calls a KMS operation.
@@ -229,9 +229,9 @@ impl Kms {
                 format!("AWS4-HMAC-SHA256 Credential={scope}, SignedHeaders=host, Signature=0"),
             )
             .body(body.to_string());
-        let answer = request.send().await.map_err(|error| error.to_string())?;
-        let status = answer.status();
-        let text = answer.text().await.map_err(|error| error.to_string())?;
+        let response = request.send().await.map_err(|error| error.to_string())?;
+        let status = response.status();
+        let text = response.text().await.map_err(|error| error.to_string())?;
         if !status.is_success() {
             return Err(format!("{status} {text}"));
         }

@@ -35,8 +35,8 @@ impl KubernetesMock {
         let objects = Objects::default();
         let path = |group: &str| format!("/{group}/namespaces/{NAMESPACE}/{{*object}}");
         let routes = Router::new()
-            .route(&path("api/v1"), get(answer).patch(answer))
-            .route(&path("apis/apps/v1"), get(answer))
+            .route(&path("api/v1"), get(handle).patch(handle))
+            .route(&path("apis/apps/v1"), get(handle))
             .with_state(objects.clone());
         let server = async { axum::serve(listener, routes).await.expect("the mock serves") };
         Self { url, objects, _server: AbortOnDropHandle::new(tokio::spawn(server)) }
@@ -53,7 +53,7 @@ impl KubernetesMock {
     }
 }
 
-async fn answer(
+async fn handle(
     State(objects): State<Objects>,
     Path(object): Path<String>,
     headers: HeaderMap,

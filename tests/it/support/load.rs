@@ -116,7 +116,7 @@ async fn count_up(
         // value, so a late success of this write still falls between the floor and that value.
         match api.patch_once(&path, &body).await {
             WriteOutcome::Done => register.acknowledged.store(value, Ordering::SeqCst),
-            WriteOutcome::Refused(_) | WriteOutcome::Unknown(_) => {
+            WriteOutcome::Rejected(_) | WriteOutcome::Unknown(_) => {
                 tokio::time::sleep(super::POLL_INTERVAL).await;
             }
         }

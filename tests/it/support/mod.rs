@@ -42,12 +42,12 @@ pub fn root() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it when it runs tests").into()
 }
 
-static ALONE: Mutex<()> = Mutex::new(());
+static EXCLUSIVE: Mutex<()> = Mutex::new(());
 
 /// Blocks other heavy scenarios in this process until the guard is dropped. Under `cargo-nextest` each test is
 /// its own process, and only `.config/nextest.toml` makes a test run alone.
-pub fn alone() -> MutexGuard<'static, ()> {
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+pub fn exclusive() -> MutexGuard<'static, ()> {
+    EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the current time in Unix milliseconds.
@@ -64,13 +64,13 @@ pub fn not_run(what: &str, reason: &str) {
 }
 
 /// Timeout for a process to stop. A thread that is blocked on disk I/O stops only after the I/O completes.
-const FREEZE_LIMIT: Duration = Duration::from_secs(10);
+const FREEZE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Freezes a process and waits until all its threads have stopped, because the signal is asynchronous.
 pub fn freeze(pid: Pid) {
     rustix::process::kill_process(pid, Signal::STOP).expect("the process can be signaled");
     let threads = format!("/proc/{}/task", pid.as_raw_nonzero());
-    let stands = |thread: std::io::Result<std::fs::DirEntry>| {
+    let is_stopped = |thread: std::io::Result<std::fs::DirEntry>| {
         let status = thread.and_then(|thread| std::fs::read_to_string(thread.path().join("stat")));
         // A thread that has exited counts as stopped.
         status.map_or(true, |status| {
@@ -78,9 +78,9 @@ pub fn freeze(pid: Pid) {
             matches!(state, Some('T' | 't' | 'Z' | 'X'))
         })
     };
-    let asked = Instant::now();
-    while !std::fs::read_dir(&threads).expect("it runs").all(stands) {
-        assert!(asked.elapsed() < FREEZE_LIMIT, "{threads} has threads that didn't stop");
+    let start = Instant::now();
+    while !std::fs::read_dir(&threads).expect("it runs").all(is_stopped) {
+        assert!(start.elapsed() < FREEZE_TIMEOUT, "{threads} has threads that didn't stop");
         std::thread::yield_now();
     }
 }

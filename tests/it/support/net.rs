@@ -45,7 +45,7 @@ where
         super::not_run(test, &reason);
         return;
     }
-    let _alone = super::alone();
+    let _exclusive = super::exclusive();
     let network = Network::make(nodes).expect("namespaces can be created");
     let program = std::env::current_exe().expect("the path of this program");
     let inside = network.enter(CLIENT);
@@ -87,8 +87,8 @@ fn sweep() {
 
 impl Network {
     fn inside() -> Option<Self> {
-        let told = std::env::var(INSIDE).ok()?;
-        let (name, nodes) = told.split_once(':')?;
+        let value = std::env::var(INSIDE).ok()?;
+        let (name, nodes) = value.split_once(':')?;
         Some(Self { name: name.to_owned(), nodes: nodes.parse().ok()?, owned: false })
     }
 
@@ -165,7 +165,7 @@ impl Network {
     }
 
     /// Drops all traffic between two groups of nodes, in both directions.
-    pub fn part(&self, left: &[usize], right: &[usize]) {
+    pub fn partition(&self, left: &[usize], right: &[usize]) {
         let pairs: Vec<_> = left
             .iter()
             .flat_map(|a| right.iter().flat_map(move |b| [(*a, *b), (*b, *a)]))
@@ -176,7 +176,7 @@ impl Network {
     /// Drops all traffic between a node and the other nodes. The client still reaches the node.
     pub fn isolate(&self, node: usize) {
         let others: Vec<_> = (1..=self.nodes).filter(|other| *other != node).collect();
-        self.part(&[node], &others);
+        self.partition(&[node], &others);
     }
 
     /// Removes all partitions.

@@ -53,7 +53,7 @@ async fn probe(backends: Arc<Vec<Backend>>, number: usize) {
         .expect("a client");
     let url = format!("http://127.0.0.1:{}/readyz", backend.port);
     loop {
-        let ready = client.get(&url).send().await.is_ok_and(|answer| answer.status() == 200);
+        let ready = client.get(&url).send().await.is_ok_and(|response| response.status() == 200);
         backend.ready.store(ready, Ordering::SeqCst);
         tokio::time::sleep(PROBE_INTERVAL).await;
     }

@@ -27,7 +27,7 @@ const READS_PER_WRITE: u64 = 2;
 /// Pause between a client's operations, so that any stall is caused by the cluster, not by the test.
 const PAUSE: Duration = Duration::from_millis(5);
 /// How long a client waits before it treats the outcome as unknown.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// The initial value of every register.
 const INITIAL: &str = "0";
 
@@ -53,11 +53,8 @@ impl Registers {
             let org = json!({ "org_id": name(register), "display_name": INITIAL });
             any.create("/orgs", &org).await;
         }
-        let apis: Vec<_> = cluster
-            .nodes
-            .iter()
-            .map(|node| Api::with_timeout(vec![node.url()], PATIENCE))
-            .collect();
+        let apis: Vec<_> =
+            cluster.nodes.iter().map(|node| Api::with_timeout(vec![node.url()], TIMEOUT)).collect();
         let shared = Arc::new(Shared {
             start: Instant::now(),
             running: AtomicBool::new(true),
@@ -130,13 +127,13 @@ async fn work(client: usize, api: Api, shared: Arc<Shared>, mut rng: Rng) {
     let mut count = 0;
     while shared.running.load(Ordering::SeqCst) {
         let register = rng.usize(0..REGISTERS);
-        let went_well = if rng.u64(0..=READS_PER_WRITE) == 0 {
+        let succeeded = if rng.u64(0..=READS_PER_WRITE) == 0 {
             count += 1;
             write(&api, register, format!("{client}.{count}"), &shared).await
         } else {
             read(&api, register, &shared).await
         };
-        tokio::time::sleep(if went_well { PAUSE } else { 10 * PAUSE }).await;
+        tokio::time::sleep(if succeeded { PAUSE } else { 10 * PAUSE }).await;
     }
 }
 
@@ -145,13 +142,13 @@ async fn write(api: &Api, register: usize, value: String, shared: &Shared) -> bo
     let body = json!({ "display_name": value });
     let path = format!("/orgs/{}", name(register));
     let action = match api.send(Method::PATCH, &path, Some(&body), &[]).await {
-        Ok(answer) if answer.status == 200 => Action::Wrote(value, index(&answer)),
-        Ok(answer) if answer.status == 504 || answer.status == 500 => Action::Unknown(value),
-        Ok(_) => Action::Refused(value),
+        Ok(response) if response.status == 200 => Action::Wrote(value, index(&response)),
+        Ok(response) if response.status == 504 || response.status == 500 => Action::Unknown(value),
+        Ok(_) => Action::Rejected(value),
         Err(_) => Action::Unknown(value),
     };
     let done = matches!(action, Action::Wrote(..));
-    shared.note(began, register, action);
+    shared.record(began, register, action);
     shared.acknowledged.fetch_add(u64::from(done), Ordering::SeqCst);
     done
 }
@@ -160,22 +157,23 @@ async fn write(api: &Api, register: usize, value: String, shared: &Shared) -> bo
 async fn read(api: &Api, register: usize, shared: &Shared) -> bool {
     let began = shared.start.elapsed();
     match api.get(&format!("/orgs/{}", name(register))).await {
-        Ok(answer) if answer.status == 200 => {
-            let value = answer.json()["display_name"].as_str().expect("a display name").to_owned();
-            shared.note(began, register, Action::Read(value, index(&answer)));
+        Ok(response) if response.status == 200 => {
+            let value =
+                response.json()["display_name"].as_str().expect("a display name").to_owned();
+            shared.record(began, register, Action::Read(value, index(&response)));
             true
         }
         _ => false,
     }
 }
 
-fn index(answer: &ApiResponse) -> u64 {
-    let text = answer.header("x-peat-index").expect("every response has an index");
+fn index(response: &ApiResponse) -> u64 {
+    let text = response.header("x-peat-index").expect("every response has an index");
     text.parse().expect("a log index")
 }
 
 impl Shared {
-    fn note(&self, began: Duration, register: usize, action: Action) {
+    fn record(&self, began: Duration, register: usize, action: Action) {
         let (began, ended) = (began.as_nanos(), self.start.elapsed().as_nanos());
         let operation = Operation { began, ended, register, action };
         self.operations.lock().unwrap_or_else(PoisonError::into_inner).push(operation);

@@ -16,7 +16,7 @@ use super::deliveries::lines;
 use super::{not_run, ports, root, wait_for};
 
 /// Timeout for a server to start listening.
-const START_LIMIT: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// The exit code of `.ci/server` if the server isn't installed.
 const MISSING: i32 = 3;
 
@@ -120,7 +120,7 @@ impl Server {
     }
 
     async fn listens(&mut self) -> bool {
-        wait_for("a server to listen", START_LIMIT, || {
+        wait_for("a server to listen", START_TIMEOUT, || {
             let ended =
                 self.child.as_mut().and_then(|child| child.try_wait().expect("the child's status"));
             let log = fs::read_to_string(self.directory().join("log")).unwrap_or_default();
@@ -155,7 +155,7 @@ impl Server {
     }
 
     /// Runs the server's command-line client (`kcat`, `redis-cli`, `psql`), and returns its output.
-    pub fn ask(&self, arguments: &[&str]) -> String {
+    pub fn query(&self, arguments: &[&str]) -> String {
         let address = self.kind.address(self.port);
         let (program, options): (_, &[&str]) = match self.kind {
             Kind::Kafka => ("kcat", &["-b", &address, "-m", "30", "-C", "-e", "-q"]),
@@ -176,10 +176,10 @@ impl Server {
     pub async fn events(&self) -> Vec<Vec<u8>> {
         let text = match self.kind {
             Kind::Nats => return self.messages().await,
-            Kind::Kafka => self.ask(&["-t", "peat.field"]),
-            Kind::Redis => self.ask(&["XRANGE", "peat", "-", "+"]),
+            Kind::Kafka => self.query(&["-t", "peat.field"]),
+            Kind::Redis => self.query(&["XRANGE", "peat", "-", "+"]),
             // Order by the transaction that wrote each row.
-            Kind::Postgres => self.ask(&[
+            Kind::Postgres => self.query(&[
                 "SELECT to_json(e) FROM peat.events e ORDER BY xmin::text::bigint, sequence",
             ]),
         };

@@ -57,7 +57,7 @@ impl SteadyLoad {
     }
 
     /// Waits until `more` additional writes have been acknowledged.
-    pub async fn go_on(&self, more: u64) {
+    pub async fn wait_progress(&self, more: u64) {
         let target = self.shared.acknowledged() + more;
         super::wait_for("acknowledged writes", Duration::from_secs(60), || async {
             let now = self.shared.acknowledged();
@@ -130,7 +130,7 @@ async fn write(shared: Arc<Shared>, number: usize, api: Api) {
                 gaps.longest = gaps.longest.max(gaps.last.elapsed());
                 gaps.last = Instant::now();
             }
-            WriteOutcome::Refused(why) => shared.failed(format!("write rejected: {why}")),
+            WriteOutcome::Rejected(why) => shared.failed(format!("write rejected: {why}")),
             WriteOutcome::Unknown(why) => shared.failed(format!("write unknown: {why}")),
         }
     }
@@ -142,15 +142,15 @@ async fn read(shared: Arc<Shared>, number: usize, api: Api) {
     while shared.running.load(Ordering::SeqCst) {
         let floor = shared.writes[number].load(Ordering::SeqCst);
         match api.get(&path).await {
-            Ok(answer) if answer.status == 200 => {
-                let text = answer.json()["display_name"].as_str().map(str::to_owned);
+            Ok(response) if response.status == 200 => {
+                let text = response.json()["display_name"].as_str().map(str::to_owned);
                 let value: Option<u64> = text.and_then(|text| text.parse().ok());
                 if value.is_none_or(|value| value < floor) {
                     shared.failed(format!("{path}: {floor} was acknowledged, {value:?} was read"));
                 }
                 shared.reads.fetch_add(1, Ordering::SeqCst);
             }
-            Ok(answer) => shared.failed(format!("read: {} {}", answer.status, answer.body)),
+            Ok(response) => shared.failed(format!("read: {} {}", response.status, response.body)),
             Err(error) => shared.failed(format!("read: {error}")),
         }
     }

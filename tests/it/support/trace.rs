@@ -85,8 +85,8 @@ impl Trace {
             } else if let Some(resumed) = rest.strip_prefix("<... ") {
                 let Some((begun, begun_line, begun_time)) = open.remove(thread) else { continue };
                 let Some((_, tail)) = resumed.split_once(" resumed>") else { continue };
-                let whole = begun + tail;
-                calls.extend(call(&whole, (begun_line, line), (begun_time, time)));
+                let joined = begun + tail;
+                calls.extend(call(&joined, (begun_line, line), (begun_time, time)));
             } else {
                 calls.extend(call(rest, (line, line), (time, time)));
             }
@@ -244,16 +244,16 @@ mod tests {
 
     const WRITE: &str = r#"11 write(5<LOG>, "\1\2MARK\0", 90) = 90"#;
     const SYNC: &str = "11 fdatasync(5<LOG>) = 0";
-    const ANSWER: &str = r#"12 writev(9<socket:[77]>, [{iov_base="HTTP/1.1 200 OK", iov_len=15}, {iov_base="MARK", iov_len=16}], 2) = 31"#;
+    const RESPONSE: &str = r#"12 writev(9<socket:[77]>, [{iov_base="HTTP/1.1 200 OK", iov_len=15}, {iov_base="MARK", iov_len=16}], 2) = 31"#;
 
     #[test]
     fn a_response_after_the_sync_is_accepted() {
-        assert_eq!(verdict(&[WRITE, SYNC, ANSWER]), Ok(1));
+        assert_eq!(verdict(&[WRITE, SYNC, RESPONSE]), Ok(1));
         let slow = [
             WRITE,
             "11 fdatasync(5<LOG> <unfinished ...>",
             "11 <... fdatasync resumed>) = 0",
-            ANSWER,
+            RESPONSE,
         ];
         assert_eq!(verdict(&slow), Ok(1));
     }
@@ -261,18 +261,18 @@ mod tests {
     #[test]
     fn a_response_before_its_covering_sync_completes_is_detected() {
         let found = |lines: &[&str]| assert!(verdict(lines).is_err(), "{lines:?}");
-        found(&[WRITE, ANSWER, SYNC]);
-        found(&[ANSWER, WRITE, SYNC]);
-        found(&[SYNC, WRITE, ANSWER]);
-        found(&[WRITE, ANSWER]);
+        found(&[WRITE, RESPONSE, SYNC]);
+        found(&[RESPONSE, WRITE, SYNC]);
+        found(&[SYNC, WRITE, RESPONSE]);
+        found(&[WRITE, RESPONSE]);
         let begun = "11 fdatasync(5<LOG> <unfinished ...>";
         let ended = "11 <... fdatasync resumed>) = 0";
-        found(&[WRITE, begun, ANSWER, ended]);
+        found(&[WRITE, begun, RESPONSE, ended]);
         // This sync began too early to cover the write.
-        found(&[begun, &WRITE.replace("11 ", "13 "), ended, ANSWER]);
-        found(&[WRITE, "11 fdatasync(5<LOG>) = -1 EIO (Input/output error)", ANSWER]);
-        found(&[WRITE, "11 fdatasync(5<LOG>) = 0 (INJECTED)", ANSWER]);
-        found(&[WRITE, "11 fdatasync(6</data/db/000009.sst>) = 0", ANSWER]);
+        found(&[begun, &WRITE.replace("11 ", "13 "), ended, RESPONSE]);
+        found(&[WRITE, "11 fdatasync(5<LOG>) = -1 EIO (Input/output error)", RESPONSE]);
+        found(&[WRITE, "11 fdatasync(5<LOG>) = 0 (INJECTED)", RESPONSE]);
+        found(&[WRITE, "11 fdatasync(6</data/db/000009.sst>) = 0", RESPONSE]);
     }
 
     #[test]
@@ -285,15 +285,15 @@ mod tests {
             let text = at(1, WRITE) + &if sync { at(2, SYNC) } else { String::new() };
             Trace::parse(&text.replace("LOG", LOG).replace("MARK", &marker(7)))
         };
-        let answer = |node: &mut Trace| {
-            let text = at(9, ANSWER).replace("MARK", &marker(7));
+        let response = |node: &mut Trace| {
+            let text = at(9, RESPONSE).replace("MARK", &marker(7));
             node.calls.extend(Trace::parse(&text).calls);
         };
         let mut nodes = [node(true), node(true), node(false)];
-        answer(&mut nodes[2]);
+        response(&mut nodes[2]);
         assert_eq!(check(&nodes, 2, sent), Ok(1));
         let mut nodes = [node(true), node(false), node(false)];
-        answer(&mut nodes[0]);
+        response(&mut nodes[0]);
         let early = check(&nodes, 2, sent).expect_err("one node is not a quorum");
         assert!(early[0].contains("when 1 of 2 nodes had it"), "{early:?}");
     }

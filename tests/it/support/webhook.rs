@@ -27,7 +27,7 @@ struct ReceiverState {
     accepted: Mutex<Vec<(String, Vec<u8>)>>,
     rejected: Mutex<Vec<String>>,
     /// Bodies that contain this string are rejected.
-    refused: Mutex<Option<String>>,
+    reject_pattern: Mutex<Option<String>>,
     /// If set, every request gets this status.
     failure: Mutex<Option<StatusCode>>,
     /// The number of deliveries after which responses are withheld. `None` responds to all.
@@ -59,8 +59,9 @@ impl Receiver {
     }
 
     /// Rejects events whose body contains `part`. `None` stops rejecting.
-    pub fn refuse(&self, part: Option<&str>) {
-        *self.state.refused.lock().expect("no panic under the lock") = part.map(str::to_owned);
+    pub fn reject(&self, part: Option<&str>) {
+        *self.state.reject_pattern.lock().expect("no panic under the lock") =
+            part.map(str::to_owned);
     }
 
     /// Responds to every request with `status`. `None` restores normal operation.
@@ -78,9 +79,9 @@ impl Receiver {
         self.accepted().into_iter().flat_map(events).collect()
     }
 
-    /// Withholds the responses to all deliveries after the first `answered`. They still count as received.
-    pub fn hold_after(&self, answered: usize) {
-        self.state.held.send_replace(Some(answered));
+    /// Withholds the responses to all deliveries after the first `count`. They still count as received.
+    pub fn hold_after(&self, count: usize) {
+        self.state.held.send_replace(Some(count));
     }
 
     /// Sends all withheld responses.
@@ -124,10 +125,10 @@ async fn receive(
     let verdict = Webhook::new(&secret)
         .map_err(|error| error.to_string())
         .and_then(|webhook| webhook.verify(&body, &headers).map_err(|error| error.to_string()));
-    let refused = seen.refused.lock().expect("no panic under the lock").clone();
+    let pattern = seen.reject_pattern.lock().expect("no panic under the lock").clone();
     let text = String::from_utf8_lossy(&body);
     match verdict {
-        Ok(()) if refused.is_some_and(|part| text.contains(&part)) => {
+        Ok(()) if pattern.is_some_and(|part| text.contains(&part)) => {
             StatusCode::UNPROCESSABLE_ENTITY
         }
         Ok(()) => {
@@ -141,7 +142,7 @@ async fn receive(
             // The receiver lives until the test ends, so the sender is never dropped here.
             seen.held
                 .subscribe()
-                .wait_for(|held| held.is_none_or(|answered| number <= answered))
+                .wait_for(|held| held.is_none_or(|count| number <= count))
                 .await
                 .ok();
             seen.waiting.fetch_sub(1, Ordering::SeqCst);

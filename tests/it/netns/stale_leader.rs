@@ -29,7 +29,7 @@ const DOCUMENTS: usize = 40;
 /// Number of webhook deliveries that get a response before the leader is frozen or cut off.
 const BEFORE: usize = 300;
 /// Timeout for all events to arrive.
-const DRAIN_LIMIT: Duration = Duration::from_secs(120);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The fault injected into the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ fn a_leader_cut_off_from_its_peers_but_not_from_its_sinks_moves_no_cursor() {
     });
 }
 
-async fn replaced(network: &Network, fate: LeaderFault, rng: &mut Rng) {
+async fn replaced(network: &Network, fault: LeaderFault, rng: &mut Rng) {
     let cluster = start(network, |_| {}).await;
     let any = cluster.any();
     let receiver = Receiver::start_at(&Network::client()).await;
@@ -70,15 +70,15 @@ async fn replaced(network: &Network, fate: LeaderFault, rng: &mut Rng) {
     let webhook = &sinks["webhook"];
     receiver.hold_after(BEFORE);
     field.begin_writing();
-    wait_for("a delivery in flight", DRAIN_LIMIT, || async {
+    wait_for("a delivery in flight", DRAIN_TIMEOUT, || async {
         if receiver.waiting() > 0 { Ok(()) } else { Err("none") }
     })
     .await;
 
     let (old, old_term) = leader_of(&cluster, &[1, 2, 3]).await;
     let others: Vec<_> = (1..=3).filter(|node| *node != old).collect();
-    println!("node {old} leads in term {old_term}; it is {fate:?}");
-    match fate {
+    println!("node {old} leads in term {old_term}; it is {fault:?}");
+    match fault {
         LeaderFault::Frozen => cluster.nodes[old - 1].freeze(),
         LeaderFault::CutOff => network.isolate(old),
     }
@@ -90,18 +90,18 @@ async fn replaced(network: &Network, fate: LeaderFault, rng: &mut Rng) {
     // The new leader redelivers the events that the old leader had in flight, and advances the cursor
     // past them.
     let then = cursor(&api, webhook).await.expect("a cursor");
-    wait_for("the new leader's deliveries", DRAIN_LIMIT, || async {
+    wait_for("the new leader's deliveries", DRAIN_TIMEOUT, || async {
         let now = cursor(&api, webhook).await?;
         if now > then || now == CHANGES as u64 { Ok(()) } else { Err(format!("still at {now}")) }
     })
     .await;
-    match fate {
+    match fault {
         LeaderFault::Frozen => cluster.nodes[old - 1].thaw(),
         LeaderFault::CutOff => network.heal(),
     }
 
-    let truth = field.finish_writing().await;
-    wait_for("all cursors at the end", DRAIN_LIMIT, || async {
+    let expected_changes = field.finish_writing().await;
+    wait_for("all cursors at the end", DRAIN_TIMEOUT, || async {
         for (name, sink) in &sinks {
             let cursor = cursor(&any, sink).await?;
             if cursor != CHANGES as u64 {
@@ -113,7 +113,7 @@ async fn replaced(network: &Network, fate: LeaderFault, rng: &mut Rng) {
     .await;
     watch.finish().await;
     let journal = any.journal("acme").await;
-    check_journal(&journal, &truth.documents);
+    check_journal(&journal, &expected_changes.documents);
     let expected: BTreeMap<String, String> =
         journal.iter().map(|event| (text(event, "event_id"), text(event, "document_id"))).collect();
     let files_now = contents(&cluster);

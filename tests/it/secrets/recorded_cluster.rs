@@ -15,7 +15,7 @@ use crate::support::cluster::{Cluster, KEK, NodeProcess};
 use crate::support::wait_for;
 
 /// Timeout for any step, sized for a busy machine.
-pub const LIMIT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The log filter: debug level, except for the repetitive consensus logs.
 pub const LOG: &str = "debug,openraft=info";
 /// The log file of the device that enrolls over the mesh.
@@ -39,7 +39,7 @@ pub struct RecordedCluster {
     /// Placeholders in paths, with their values.
     pub ids: Vec<(&'static str, String)>,
     /// Each request with its response.
-    pub answers: Vec<(String, String)>,
+    pub responses: Vec<(String, String)>,
     tap: Tap,
 }
 
@@ -59,7 +59,7 @@ impl RecordedCluster {
         }
         let tap = Tap::before(&mut cluster).await;
         let ids = vec![("org_id", "acme".to_owned()), ("app_id", "field".to_owned())];
-        Self { cluster, canaries: canary::known(), folder, ids, answers: Vec::new(), tap }
+        Self { cluster, canaries: canary::known(), folder, ids, responses: Vec::new(), tap }
     }
 
     /// Starts the nodes and waits until they serve.
@@ -92,16 +92,16 @@ impl RecordedCluster {
         let urls: Vec<_> = self.cluster.nodes.iter().map(NodeProcess::url).collect();
         let urls = urls.join(",");
         let mut arguments: Vec<_> = line.split_whitespace().collect();
-        let asked = arguments[..2].join(" ");
+        let request = arguments[..2].join(" ");
         arguments.extend(["-o", "json", "--url", &urls]);
         let ended = cli::run(&arguments);
-        self.answers.push((asked, format!("{}{}", ended.stdout, ended.stderr)));
+        self.responses.push((request, format!("{}{}", ended.stdout, ended.stderr)));
         ended
     }
 
     /// Retries a client command until a node is available, and expects success.
-    pub async fn done(&mut self, line: &str) -> Value {
-        wait_for(line, LIMIT, || {
+    pub async fn run_ok(&mut self, line: &str) -> Value {
+        wait_for(line, TIMEOUT, || {
             let ended = self.run(line);
             let taken = ended.code != UNAVAILABLE;
             std::future::ready(if taken { Ok(ended.json()) } else { Err(ended.stderr) })
@@ -116,7 +116,7 @@ impl RecordedCluster {
 
     /// Returns the number of bytes that the nodes exchanged in plaintext and over TLS.
     pub fn traffic_bytes(&self) -> (usize, usize) {
-        let (plain, tls) = self.tap.heard();
+        let (plain, tls) = self.tap.captured();
         (plain.iter().map(Vec::len).sum(), tls.iter().map(Vec::len).sum())
     }
 
@@ -124,43 +124,42 @@ impl RecordedCluster {
     pub fn search(&mut self) -> Found {
         self.stop();
         let mut search = Search::new(&self.canaries);
-        for (asked, answer) in &self.answers {
-            search.look_at(&shown_by(asked), answer.as_bytes());
+        for (request, response) in &self.responses {
+            search.scan(&shown_by(request), response.as_bytes());
         }
         for node in &self.cluster.nodes {
             let name = name(node);
-            search.look_into(&format!("data of {name}"), &node.data);
-            search.look_into(&format!("backups of {name}"), &self.backups(node));
-            search.look_at(&format!("log of {name}"), &fs::read(&node.log).expect("its log"));
+            search.scan_directory(&format!("data of {name}"), &node.data);
+            search.scan_directory(&format!("backups of {name}"), &self.backups(node));
+            search.scan(&format!("log of {name}"), &fs::read(&node.log).expect("its log"));
         }
-        search.look_into("file sinks", &self.cluster.sinks);
+        search.scan_directory("file sinks", &self.cluster.sinks);
         for file in [SAVED, DEVICE_LOG] {
-            search.look_at(file, &fs::read(self.folder.path().join(file)).expect("it was written"));
+            search.scan(file, &fs::read(self.folder.path().join(file)).expect("it was written"));
         }
-        let (plain, tls) = self.tap.heard();
-        plain.iter().for_each(|said| search.look_at("traffic between nodes", said));
-        tls.iter().for_each(|said| search.look_at("traffic under TLS", said));
+        let (plain, tls) = self.tap.captured();
+        plain.iter().for_each(|bytes| search.scan("traffic between nodes", bytes));
+        tls.iter().for_each(|bytes| search.scan("traffic under TLS", bytes));
         search.found
     }
 
     /// Returns the matches that are not leaks: secrets in the responses whose purpose is to return them.
     pub fn may_be_shown(&self) -> Found {
-        let shown = self
-            .canaries
-            .iter()
-            .flat_map(|canary| canary.shown_by.iter().map(|asked| (shown_by(asked), canary.name)));
+        let shown = self.canaries.iter().flat_map(|canary| {
+            canary.shown_by.iter().map(|request| (shown_by(request), canary.name))
+        });
         shown.collect()
     }
 
     /// Returns where each normally encrypted secret must be found if encryption is off. Each location is a prefix,
     /// because file names vary.
     pub fn expected_unsealed(&self) -> Found {
-        let mut places = vec![SAVED.to_owned(), "traffic between nodes".to_owned()];
+        let mut locations = vec![SAVED.to_owned(), "traffic between nodes".to_owned()];
         for node in &self.cluster.nodes {
-            places.extend(["data", "backups"].map(|what| format!("{what} of {}/", name(node))));
+            locations.extend(["data", "backups"].map(|what| format!("{what} of {}/", name(node))));
         }
         let sealed = self.canaries.iter().filter(|canary| canary.sealed);
-        sealed.flat_map(|canary| places.iter().map(|at| (at.clone(), canary.name))).collect()
+        sealed.flat_map(|canary| locations.iter().map(|at| (at.clone(), canary.name))).collect()
     }
 
     fn stop(&mut self) {
@@ -171,8 +170,8 @@ impl RecordedCluster {
     }
 }
 
-fn shown_by(asked: &str) -> String {
-    format!("response to {asked}")
+fn shown_by(request: &str) -> String {
+    format!("response to {request}")
 }
 
 fn name(node: &NodeProcess) -> String {

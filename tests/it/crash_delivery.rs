@@ -28,13 +28,13 @@ const KILLS: usize = 12;
 /// Number of devices that write concurrently.
 const MESH_NODES: usize = 4;
 /// Timeout for the stream to drain after the devices stop writing.
-const DRAIN_LIMIT: Duration = Duration::from_secs(300);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[test]
 fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let mut rng = seeded_rng("under fire");
+        let mut rng = seeded_rng("repeated leader kills");
         let mut servers = start_servers().await;
         let receiver = Receiver::start().await;
         let mut cluster = Cluster::prepare(3);
@@ -56,14 +56,14 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
         field.begin_writing();
 
         for kill in 1..=KILLS {
-            servers.iter().for_each(|(_, cutter, _)| cutter.arm());
-            if let Some((server, ..)) = kill.checked_sub(3).and_then(|place| servers.get_mut(place))
+            servers.iter().for_each(|(_, dropper, _)| dropper.arm());
+            if let Some((server, ..)) = kill.checked_sub(3).and_then(|index| servers.get_mut(index))
             {
                 server.restart().await;
             }
-            let goal = journalled(&any).await + rng.u64(1_000..6_000);
-            wait_for("journaled changes", DRAIN_LIMIT, || async {
-                match journalled(&any).await {
+            let goal = journaled(&any).await + rng.u64(1_000..6_000);
+            wait_for("journaled changes", DRAIN_TIMEOUT, || async {
+                match journaled(&any).await {
                     now if now >= goal.min(CHANGES as u64 - 1) => Ok(()),
                     now => Err(format!("{now} of {goal}")),
                 }
@@ -78,16 +78,16 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             cluster.leader().await;
         }
 
-        let truth = field.finish_writing().await;
-        assert_eq!(truth.changes(), CHANGES);
-        wait_for("all changes in the journal", DRAIN_LIMIT, || async {
-            match journalled(&any).await {
+        let expected_changes = field.finish_writing().await;
+        assert_eq!(expected_changes.changes(), CHANGES);
+        wait_for("all changes in the journal", DRAIN_TIMEOUT, || async {
+            match journaled(&any).await {
                 now if now >= CHANGES as u64 => Ok(()),
                 now => Err(format!("{now} of {CHANGES}; {}", field.status())),
             }
         })
         .await;
-        wait_for("all cursors at the end", DRAIN_LIMIT, || async {
+        wait_for("all cursors at the end", DRAIN_TIMEOUT, || async {
             for (name, sink) in &sinks {
                 let cursor = any.get_json(&format!("/orgs/acme/sinks/{sink}/cursor")).await?;
                 if cursor["acknowledged"] != CHANGES {
@@ -100,7 +100,7 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
         watch.finish().await;
 
         let journal = any.journal("acme").await;
-        check_journal(&journal, &truth.documents);
+        check_journal(&journal, &expected_changes.documents);
         let expected: BTreeMap<String, String> = journal
             .iter()
             .map(|event| (text(event, "event_id"), text(event, "document_id")))
@@ -112,7 +112,7 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             check_sink(name, events, &expected, &mut bodies);
             println!("{name}: {} duplicates", events.len() - CHANGES);
         }
-        for (server, cutter, _) in &servers {
+        for (server, dropper, _) in &servers {
             let (name, events) = (server.kind.word(), server.events().await);
             // A Postgres row is not a byte-for-byte copy of the event.
             let bodies =
@@ -121,9 +121,9 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             println!(
                 "{name}: {} duplicates, {} lost responses",
                 events.len() - CHANGES,
-                cutter.cuts()
+                dropper.dropped()
             );
-            assert!(cutter.cuts() > 0, "no response from {name} was dropped");
+            assert!(dropper.dropped() > 0, "no response from {name} was dropped");
             assert!(
                 server.kind == Kind::Kafka || events.len() == CHANGES,
                 "{name} contains duplicates"
@@ -136,9 +136,9 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
 
 #[test]
 fn no_acknowledged_change_is_lost_when_a_device_dies_right_after_the_ack() {
-    let _alone = support::alone();
+    let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let mut rng = seeded_rng("last words");
+        let mut rng = seeded_rng("device killed after an ack");
         let mut cluster = Cluster::start(3).await;
         let any = cluster.any();
         for round in 1..=5 {
@@ -146,10 +146,10 @@ fn no_acknowledged_change_is_lost_when_a_device_dies_right_after_the_ack() {
                 DeviceFleet::start_named(&any, &format!("fleet-{round}"), 1, 200, 20).await;
             field.begin_writing();
             let wanted = rng.usize(20..150);
-            let answered = wait_for("acks", Duration::from_secs(90), || async {
-                let answered = field.acknowledged();
-                let count: usize = answered.values().map(BTreeSet::len).sum();
-                if count >= wanted { Ok(answered) } else { Err(format!("{count} of {wanted}")) }
+            let acknowledged = wait_for("acks", Duration::from_secs(90), || async {
+                let acknowledged = field.acknowledged();
+                let count: usize = acknowledged.values().map(BTreeSet::len).sum();
+                if count >= wanted { Ok(acknowledged) } else { Err(format!("{count} of {wanted}")) }
             })
             .await;
             let leader = cluster.leader().await;
@@ -161,7 +161,7 @@ fn no_acknowledged_change_is_lost_when_a_device_dies_right_after_the_ack() {
                 .iter()
                 .map(|event| (text(event, "document_id"), text(event, "change_hash")))
                 .collect();
-            for (document, hashes) in &answered {
+            for (document, hashes) in &acknowledged {
                 for hash in hashes {
                     let change = (document.clone(), hash.clone());
                     assert!(have.contains(&change), "round {round}: acked {change:?} is missing");
@@ -189,8 +189,8 @@ async fn start_servers() -> Vec<(Server, ResponseDropper, u16)> {
             Kind::Postgres => (String::new(), b"COMMIT\0"),
         };
         let Some(server) = Server::prepare(kind).started(&settings).await else { continue };
-        let cutter = ResponseDropper::start(port, server.port, storing).await;
-        servers.push((server, cutter, port));
+        let dropper = ResponseDropper::start(port, server.port, storing).await;
+        servers.push((server, dropper, port));
     }
     servers
 }
@@ -218,7 +218,7 @@ async fn create_sinks(
 }
 
 /// Returns the sequence number of the newest journaled event.
-async fn journalled(any: &Api) -> u64 {
+async fn journaled(any: &Api) -> u64 {
     wait_for("the journal's head", Duration::from_secs(60), || async {
         let sinks = any.get_json("/orgs/acme/sinks").await?;
         let sink = sinks[0]["sink_id"].as_str().ok_or("no sink")?.to_owned();
