@@ -146,7 +146,7 @@ impl<J: Journal> ObservationTask<J> {
             }
             Notice::Diverged(document) => self.observation.diverged(&document),
             Notice::Journaled { document, events, bytes } => {
-                if self.growth.handle_notice(&document, events, bytes) {
+                if self.growth.note(&document, events, bytes) {
                     // A full queue drops the request; the document is due again after further
                     // growth.
                     drop(self.context.compactions.try_send((self.app.clone(), document)));
