@@ -254,7 +254,7 @@ struct IdleTracker {
 impl IdleTracker {
     fn new(limits: Limits) -> Self {
         let (in_flight, last_ms) = (AtomicUsize::new(0), AtomicU64::new(0));
-        Self { limits, start: Instant::now(), in_flight, last_ms }
+        Self { limits, opened_at: Instant::now(), in_flight, last_ms }
     }
 
     fn defer_to_http1(&self) {
@@ -334,7 +334,7 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
 struct ConnectionDriver<C> {
     /// `None` once the connection has closed.
     connection: Option<Pin<Box<C>>>,
-    started: StreamExecutor,
+    executor: StreamExecutor,
     streams: FuturesUnordered<BoxFuture<'static, ()>>,
 }
 
@@ -356,12 +356,12 @@ where
                 }
                 self.connection = None;
             }
-            let executor = self.started.take();
-            if executor.is_empty() {
+            let started = self.executor.take();
+            if started.is_empty() {
                 let ended = self.connection.is_none() && self.streams.is_empty();
                 return if ended { Poll::Ready(()) } else { Poll::Pending };
             }
-            self.streams.extend(executor);
+            self.streams.extend(started);
         }
     }
 }
@@ -369,6 +369,6 @@ where
 impl<C> Drop for ConnectionDriver<C> {
     fn drop(&mut self) {
         // A stream holds its executor, so one that was never polled would keep itself alive.
-        drop(self.started.take());
+        drop(self.executor.take());
     }
 }

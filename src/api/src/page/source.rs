@@ -11,7 +11,7 @@ use flate2::read::GzDecoder;
 use percent_encoding::percent_decode_str;
 
 use crate::etag_and_gzip::fingerprint;
-use crate::security_headers::NOTHING_LOADS;
+use crate::security_headers::DENY_ALL_POLICY;
 
 const HTML: &str = "text/html; charset=utf-8";
 /// The content security policy for a directory without a `policy` file: only same-origin resources may load.
@@ -27,7 +27,7 @@ static EMBEDDED: LazyLock<Asset> = LazyLock::new(|| {
             Asset::new(
                 include_str!("unbuilt.html").into(),
                 HTML,
-                HeaderValue::from_static(NOTHING_LOADS),
+                HeaderValue::from_static(DENY_ALL_POLICY),
             )
         })
 });

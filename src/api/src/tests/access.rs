@@ -27,7 +27,7 @@ pub(super) fn protected() -> Vec<(String, String)> {
 #[test]
 fn metrics_and_audit_targets_name_the_method_of_every_route() {
     for (method, path) in protected() {
-        assert_eq!(metrics::known(&method.parse().unwrap()), method, "{path}");
+        assert_eq!(metrics::method_label(&method.parse().unwrap()), method, "{path}");
     }
 }
 

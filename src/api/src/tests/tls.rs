@@ -135,7 +135,7 @@ async fn reloaded_files_apply_to_the_next_handshake_and_invalid_ones_are_ignored
         ("no such file", &|| std::fs::remove_file(&files.cert).unwrap()),
     ];
     for (why, corrupt) in cases {
-        spoil();
+        corrupt();
         let error = certificate.reload_files().unwrap_err().to_string();
         assert!(error.to_lowercase().contains(why), "{why}: {error}");
         assert_eq!(certificate.expires(), expires, "{why}");
