@@ -122,9 +122,9 @@ pub(super) async fn measure(
             ms(gaps.map(|gap| gap[1] - gap[0]).max().unwrap_or_default())
         };
         let (from, to) = (changed.saturating_sub(OBSERVATION_WINDOW), changed + OBSERVATION_WINDOW);
-        let standstill = probe.longest(begin + from, begin + to)?;
-        if standstill >= DISK_STALL && result.disturbed_ms.len() < DISTURBED_MAX {
-            result.disturbed_ms.push((longest(from, to), ms(standstill)));
+        let stall = probe.longest(begin + from, begin + to)?;
+        if stall >= DISK_STALL && result.disturbed_ms.len() < DISTURBED_MAX {
+            result.disturbed_ms.push((longest(from, to), ms(stall)));
         } else {
             result.gaps_ms.push(longest(from, to));
         }
