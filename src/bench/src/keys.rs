@@ -1,5 +1,8 @@
 //! Chooses the record or device that each request targets.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng, SeedableRng};
+
 use super::issuer::Issuer;
 
 /// Which records the clients work on.
@@ -33,12 +36,8 @@ impl Keys {
             Keys::One(key) => write!(out, "{key}"),
             Keys::Devices { turn, .. } => write!(out, "{turn}-{client}-{number}"),
             Keys::Spread { count } => {
-                // Any deterministic mixing function will do; this is one step of SplitMix64.
-                let mut mixed = (client as u64) << 40 ^ number;
-                mixed = mixed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-                mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-                mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-                mixed ^= mixed >> 31;
+                // The key depends only on the client and the request, so every system gets the same keys.
+                let mixed = SplitMix64::seed_from_u64((client as u64) << 40 ^ number).next_u64();
                 write!(out, "record-{}", mixed % count.max(1) as u64)
             }
         };
