@@ -28,6 +28,7 @@ pub(super) fn resident_mib(pid: u32) -> Option<f64> {
 
 /// The machine that a run used, recorded with the results.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(serde::Deserialize))]
 pub(super) struct Machine {
     processors: usize,
     processor: String,

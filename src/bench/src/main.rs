@@ -14,7 +14,7 @@
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
 //! * [`delivery`], [`enrollment`], [`mesh`]: separate suites.
-//! * [`sample`], [`report`], [`table`], [`plots`] ([`svg`]): results.
+//! * [`sample`], [`report`], [`table`], [`plots`]: results.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
 //! one run are meaningful. Both sides use the same client, number of connections and value size, use no TLS,
@@ -51,7 +51,6 @@ mod sample;
 mod servers;
 mod sides;
 mod suite;
-mod svg;
 mod table;
 
 use std::path::{Path, PathBuf};

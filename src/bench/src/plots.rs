@@ -1,103 +1,136 @@
 //! Plots of a run: throughput bars, latency curves and gaps.
+//!
+//! Without fonts, plotters can only estimate the width of text, so labels have fixed positions.
 
 use std::path::Path;
 
-use anyhow::Context;
+use anyhow::{Context, Result};
+use plotters::coord::Shift;
+use plotters::element::DashedPathElement;
+use plotters::prelude::*;
+use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 use super::report::{OURS, Outcome, Run, Side};
 use super::suite;
-use super::svg::{Anchor, Drawing};
 use super::table::number;
 
-const WIDTH: f64 = 980.0;
-const MARGIN: f64 = 24.0;
-const GRID: &str = "#ddd";
-const TARGET: &str = "#c0392b";
+const WIDTH: u32 = 980;
+const MARGIN: i32 = 24;
+/// Height of the title and the subtitle.
+const HEADER: u32 = 70;
+const TEXT: RGBColor = RGBColor(0x33, 0x33, 0x33);
+const MUTED: RGBColor = RGBColor(0x77, 0x77, 0x77);
+const GRID: RGBColor = RGBColor(0xdd, 0xdd, 0xdd);
+const TARGET: RGBColor = RGBColor(0xc0, 0x39, 0x2b);
+
+type Area<'s> = DrawingArea<SVGBackend<'s>, Shift>;
+type Plot = fn(&mut String, &Run) -> Result<()>;
+
+const PLOTS: [(&str, Plot); 3] = [("bars.svg", bars), ("latency.svg", latency), ("gaps.svg", gaps)];
 
 /// Writes `bars.svg`, `latency.svg` and `gaps.svg`.
 ///
 /// # Errors
 /// A file can't be written.
-pub(super) fn write(directory: &Path, run: &Run) -> anyhow::Result<()> {
+pub(super) fn write(directory: &Path, run: &Run) -> Result<()> {
     std::fs::create_dir_all(directory)?;
-    for (name, text) in [("bars", bars(run)), ("latency", latency(run)), ("gaps", gaps(run))] {
-        let file = directory.join(format!("{name}.svg"));
-        std::fs::write(&file, text)
+    for (name, plot) in PLOTS {
+        let (file, mut svg) = (directory.join(name), String::new());
+        plot(&mut svg, run)?;
+        std::fs::write(&file, svg)
             .with_context(|| format!("could not write {}", file.display()))?;
         eprintln!("wrote {}", file.display());
     }
     Ok(())
 }
 
-fn colour(side: &str) -> &'static str {
+fn color(side: &str) -> RGBColor {
     match side {
-        OURS => "#1f6fb2",
-        name if name.starts_with("etcd 3.4") => "#e0a458",
-        name if name.starts_with("etcd") => "#b5651d",
-        name if name.starts_with("JetStream") => "#5b8c3e",
-        _ => "#8a8a8a",
+        OURS => RGBColor(0x1f, 0x6f, 0xb2),
+        name if name.starts_with("etcd 3.4") => RGBColor(0xe0, 0xa4, 0x58),
+        name if name.starts_with("etcd") => RGBColor(0xb5, 0x65, 0x1d),
+        name if name.starts_with("JetStream") => RGBColor(0x5b, 0x8c, 0x3e),
+        _ => RGBColor(0x8a, 0x8a, 0x8a),
     }
 }
 
-fn title(drawing: &mut Drawing, run: &Run, text: &str) {
-    drawing.text((MARGIN, 32.0), 18.0, Anchor::Start, text);
+/// Returns a style for text that is vertically centered on its position.
+fn font(pixels: f64, color: RGBColor, align: HPos) -> TextStyle<'static> {
+    // The SVG backend divides font sizes by 1.24.
+    let font = ("Helvetica, Arial, sans-serif", pixels * 1.24).into_font();
+    font.color(&color).pos(Pos::new(align, VPos::Center))
+}
+
+/// Starts a document with a title, and `height` pixels of space below it.
+fn page<'s>(svg: &'s mut String, run: &Run, title: &str, height: u32) -> Result<Area<'s>> {
+    let page = SVGBackend::with_string(svg, (WIDTH, HEADER + height)).into_drawing_area();
+    // An opaque background keeps the plot legible on dark pages.
+    page.fill(&WHITE)?;
+    page.draw_text(title, &font(18.0, TEXT, HPos::Left), (MARGIN, 26))?;
     let commit = run.commit.as_deref().unwrap_or("unknown commit");
-    let below = format!("{commit} · {} rounds · {}", run.rounds, run.machine.describe());
-    drawing.styled((MARGIN, 50.0), 11.0, Anchor::Start, "#777", &below);
+    let subtitle = format!("{commit} · {} rounds · {}", run.rounds, run.machine.describe());
+    page.draw_text(&subtitle, &font(11.0, MUTED, HPos::Left), (MARGIN, 46))?;
+    Ok(page)
 }
 
 /// Draws a bar for each side of each throughput row, with whiskers from the slowest to the fastest round.
-fn bars(run: &Run) -> String {
-    const LABEL: f64 = 270.0;
-    const BAR: f64 = 17.0;
-    const GAP: f64 = 18.0;
-    const TEXT: f64 = 190.0;
-    let rows: Vec<&Outcome> = run
-        .rows
-        .iter()
-        .filter(|row| row.unit.ends_with("/s") && row.sides.iter().any(|side| side.max.is_some()))
-        .collect();
-    let lines: usize = rows.iter().map(|row| row.sides.len()).sum();
-    let height = 90.0 + lines as f64 * BAR + rows.len() as f64 * GAP;
-    let mut drawing = Drawing::new(WIDTH, height);
-    title(&mut drawing, run, "Operations per second: median, whiskers from min to max");
-    drawing.dashed((WIDTH - 220.0, 28.0), (WIDTH - 196.0, 28.0), TARGET);
-    drawing.text((WIDTH - 190.0, 32.0), 12.0, Anchor::Start, "target");
-    let mut y = 74.0;
+fn bars(svg: &mut String, run: &Run) -> Result<()> {
+    let has_bars = |row: &&Outcome| row.unit.ends_with("/s") && maximum(row).is_some();
+    let rows = run.rows.iter().filter(has_bars);
+    let height = |row: &Outcome| 18 + 17 * row.sides.len() as u32;
+    let title = "Operations per second: median, whiskers from min to max";
+    let page = page(svg, run, title, rows.clone().map(height).sum::<u32>() + 20)?;
+    page.draw(&DashedPathElement::new([(760, 28), (784, 28)], 4, 3, TARGET.stroke_width(2)))?;
+    page.draw_text("target", &font(12.0, TEXT, HPos::Left), (790, 28))?;
+    let mut rest = page.margin(HEADER, 0, 0, 0);
     for row in rows {
-        let wanted = row.theirs.zip(least_ratio(row)).map(|(theirs, ratio)| theirs * ratio);
-        let most = row.sides.iter().filter_map(|side| side.max).chain(wanted).fold(0.0, f64::max);
-        let room = WIDTH - LABEL - TEXT - MARGIN;
-        let x = |value: f64| LABEL + room * value / most.max(f64::MIN_POSITIVE);
-        let top = y;
-        drawing.text((MARGIN, y + BAR - 4.0), 13.0, Anchor::Start, row.name);
+        let panel;
+        (panel, rest) = rest.split_vertically(height(row));
+        panel.draw_text(row.name, &font(13.0, TEXT, HPos::Left), (MARGIN, 8))?;
         if let Some(ratio) = row.ratio {
             let text = format!("{ratio:.2}× {}", verdict(row));
-            drawing.styled((MARGIN, y + 2.0 * BAR - 3.0), 12.0, Anchor::Start, "#777", &text);
+            panel.draw_text(&text, &font(12.0, MUTED, HPos::Left), (MARGIN, 26))?;
         }
-        for side in &row.sides {
+        let target = row.theirs.zip(target_ratio(row)).map(|(theirs, ratio)| theirs * ratio);
+        let end = maximum(row).into_iter().chain(target).fold(0.0, f64::max);
+        let lanes = row.sides.len() as f64;
+        let chart = ChartBuilder::on(&panel)
+            .margin_left(270)
+            .margin_right(214)
+            .margin_bottom(18)
+            .build_cartesian_2d(0.0..end, lanes..0.0)?;
+        let area = chart.plotting_area();
+        for (lane, side) in row.sides.iter().enumerate() {
             let (Some(median), Some(min), Some(max)) = (side.median, side.min, side.max) else {
                 continue;
             };
-            drawing.rect((LABEL, y + 2.0), (x(median) - LABEL, BAR - 4.0), colour(&side.name));
-            let middle = y + BAR / 2.0;
-            drawing.line((x(min), middle), (x(max), middle), "#222", 1.5);
-            for end in [min, max] {
-                drawing.line((x(end), middle - 4.0), (x(end), middle + 4.0), "#222", 1.5);
-            }
+            let y = lane as f64 + 0.5;
+            let bar = [(0.0, y - 0.4), (median, y + 0.4)];
+            area.draw(&Rectangle::new(bar, color(&side.name).filled()))?;
+            let whisker = |x| [(x, y), (x, y - 0.25), (x, y + 0.25), (x, y)];
+            area.draw(&PathElement::new([whisker(min), whisker(max)].concat(), BLACK))?;
+            let (x, y) = chart.backend_coord(&(max, y));
             let text = format!("{} {}", number(median), side.name);
-            drawing.text((x(max) + 6.0, y + BAR - 4.0), 11.0, Anchor::Start, &text);
-            y += BAR;
+            page.draw_text(&text, &font(11.0, TEXT, HPos::Left), (x + 6, y))?;
         }
-        if let Some(wanted) = wanted {
-            drawing.dashed((x(wanted), top - 2.0), (x(wanted), y + 2.0), TARGET);
+        if let Some(x) = target {
+            area.draw(&dashed_line(x, lanes))?;
         }
-        y += GAP;
     }
-    drawing.finish()
+    Ok(page.present()?)
 }
 
-fn least_ratio(row: &Outcome) -> Option<f64> {
+/// Returns the highest value that any side measured.
+fn maximum(row: &Outcome) -> Option<f64> {
+    row.sides.iter().filter_map(|side| side.max).reduce(f64::max)
+}
+
+/// Returns the line that marks a target across all lanes of a panel.
+fn dashed_line(x: f64, lanes: f64) -> DashedPathElement<std::array::IntoIter<(f64, f64), 2>, i32> {
+    DashedPathElement::new([(x, 0.0), (x, lanes)], 4, 3, TARGET.stroke_width(2))
+}
+
+fn target_ratio(row: &Outcome) -> Option<f64> {
     let spec = suite::ROWS.iter().find(|spec| spec.name == row.name)?;
     spec.checks.iter().find_map(|check| match check {
         suite::Check::RatioAtLeast(ratio) => Some(*ratio),
@@ -114,122 +147,119 @@ fn verdict(row: &Outcome) -> &'static str {
 }
 
 /// Draws a panel for each row with latencies: percentile on the x axis, milliseconds on a logarithmic y axis.
-fn latency(run: &Run) -> String {
+fn latency(svg: &mut String, run: &Run) -> Result<()> {
     const COLUMNS: usize = 3;
-    const PANEL: (f64, f64) = (310.0, 220.0);
-    const INSIDE: (f64, f64) = (230.0, 140.0);
-    let rows: Vec<&Outcome> = run
-        .rows
-        .iter()
-        .filter(|row| row.sides.iter().any(|side| !side.latency.is_empty()))
-        .collect();
-    let height = 90.0 + rows.len().div_ceil(COLUMNS) as f64 * PANEL.1;
-    let mut drawing = Drawing::new(WIDTH, height);
-    title(&mut drawing, run, "Latency in ms by percentile: medians of the rounds, logarithmic");
-    for (place, row) in rows.into_iter().enumerate() {
-        let left = MARGIN + 40.0 + (place % COLUMNS) as f64 * PANEL.0;
-        let top = 90.0 + (place / COLUMNS) as f64 * PANEL.1;
-        let all = row.sides.iter().flat_map(|side| curve(side).map(|point| point.1));
-        let (least, most) =
-            all.fold((f64::MAX, 0.0_f64), |(least, most), ms| (least.min(ms), most.max(ms)));
-        let (low, high) =
-            (least.log10().floor(), most.log10().ceil().max(least.log10().floor() + 1.0));
-        let y = |ms: f64| top + INSIDE.1 * (1.0 - (ms.log10() - low) / (high - low));
-        let x = |percent: f64| left + INSIDE.0 * nines(percent) / nines(99.9);
-        drawing.text((left - 36.0, top - 12.0), 12.0, Anchor::Start, row.name);
-        for decade in low as i32..=high as i32 {
-            let ms = 10_f64.powi(decade);
-            drawing.line((left, y(ms)), (left + INSIDE.0, y(ms)), GRID, 1.0);
-            drawing.text((left - 5.0, y(ms) + 4.0), 10.0, Anchor::End, &format!("{ms}"));
-        }
-        for percent in [50.0, 90.0, 99.0, 99.9] {
-            drawing.line((x(percent), top), (x(percent), top + INSIDE.1), GRID, 1.0);
-            let at = (x(percent), top + INSIDE.1 + 14.0);
-            drawing.text(at, 10.0, Anchor::Middle, &format!("p{percent}"));
-        }
-        for (number, side) in row.sides.iter().enumerate() {
-            let points: Vec<_> = curve(side).map(|(percent, ms)| (x(percent), y(ms))).collect();
-            drawing.path(&points, colour(&side.name));
-            let at = (left + number as f64 * 88.0 - 30.0, top + INSIDE.1 + 32.0);
-            drawing.styled(at, 11.0, Anchor::Start, colour(&side.name), &side.name);
+    let has_curves = |row: &&Outcome| row.sides.iter().flat_map(curve).next().is_some();
+    let rows = run.rows.iter().filter(has_curves);
+    let lines = rows.clone().count().div_ceil(COLUMNS).max(1);
+    let title = "Latency in ms by percentile: medians of the rounds, logarithmic";
+    let page = page(svg, run, title, 220 * lines as u32)?;
+    let panels = page.margin(HEADER, 0, MARGIN, MARGIN).split_evenly((lines, COLUMNS));
+    for (row, panel) in rows.zip(panels) {
+        panel.draw_text(row.name, &font(12.0, TEXT, HPos::Left), (4, 4))?;
+        let exponents = || row.sides.iter().flat_map(curve).map(|(_, ms)| ms.log10());
+        let low = exponents().fold(f64::MAX, f64::min).floor() as i32;
+        let high = (exponents().fold(f64::MIN, f64::max).ceil() as i32).max(low + 1);
+        let decade = |exponent| 10_f64.powi(exponent);
+        let x = (1.0..one_in(99.9)).log_scale();
+        let y = (decade(low)..decade(high)).log_scale();
+        let mut chart = ChartBuilder::on(&panel)
+            .margin_top(20)
+            .margin_right(40)
+            .x_label_area_size(60)
+            .y_label_area_size(40)
+            .build_cartesian_2d(
+                x.with_key_points([50.0, 90.0, 99.0, 99.9].map(one_in).to_vec()),
+                y.with_key_points((low..=high).map(decade).collect()),
+            )?;
+        chart
+            .configure_mesh()
+            .bold_line_style(GRID)
+            .axis_style(GRID)
+            .label_style(font(10.0, TEXT, HPos::Left))
+            .x_label_formatter(&|x| format!("p{}", tick(100.0 - 100.0 / x)))
+            .y_label_formatter(&|ms| tick(*ms))
+            .draw()?;
+        for (index, side) in row.sides.iter().enumerate() {
+            let color = color(&side.name);
+            let points = curve(side).map(|(percent, ms)| (one_in(percent), ms));
+            chart.draw_series(LineSeries::new(points, color.stroke_width(2)))?;
+            let position = (10 + 88 * index as i32, 192);
+            panel.draw_text(&side.name, &font(11.0, color, HPos::Left), position)?;
         }
     }
-    drawing.finish()
+    Ok(page.present()?)
 }
 
 /// Returns the points of a side's latency curve that are drawn.
 fn curve(side: &Side) -> impl Iterator<Item = (f64, f64)> + '_ {
-    let shown = side.latency.iter().copied();
-    shown.filter(|(percent, ms)| (10.0..=99.9).contains(percent) && *ms > 0.0)
+    let points = side.latency.iter().copied();
+    points.filter(|(percent, ms)| (10.0..=99.9).contains(percent) && *ms > 0.0)
 }
 
-/// Spreads the percentiles near 100: 90 is 1, 99 is 2, 99.9 is 3.
-fn nines(percent: f64) -> f64 {
-    -(1.0 - percent / 100.0).log10()
+/// Returns the n for which one in n requests exceeds a percentile, which spreads the percentiles near 100.
+fn one_in(percent: f64) -> f64 {
+    100.0 / (100.0 - percent)
+}
+
+/// Formats an axis label without floating-point noise.
+fn tick(value: f64) -> String {
+    ((value * 1e6).round() / 1e6).to_string()
 }
 
 /// Draws a dot for each event in the rows that measure a duration: kills, planned leader changes, restarts.
-fn gaps(run: &Run) -> String {
-    const LABEL: f64 = 150.0;
-    const LINE: f64 = 40.0;
-    const PANEL: f64 = 74.0;
-    let rows: Vec<&Outcome> = run
-        .rows
-        .iter()
-        .filter(|row| {
-            matches!(row.unit, "ms" | "s") && row.sides.iter().any(|side| side.max.is_some())
-        })
-        .collect();
-    let lines: usize = rows.iter().map(|row| row.sides.len()).sum();
-    let height = 80.0 + rows.len() as f64 * PANEL + lines as f64 * LINE;
-    let mut drawing = Drawing::new(WIDTH, height);
-    title(
-        &mut drawing,
-        run,
-        "Write gaps and startup times: one dot per event, bar at the median, limits dashed",
-    );
-    let mut top = 90.0;
+fn gaps(svg: &mut String, run: &Run) -> Result<()> {
+    let is_duration = |row: &&Outcome| matches!(row.unit, "ms" | "s") && maximum(row).is_some();
+    let rows = run.rows.iter().filter(is_duration);
+    let height = |row: &Outcome| 74 + 40 * row.sides.len() as u32;
+    let title = "Write gaps and startup times: one dot per event, bar at the median, limits dashed";
+    let page = page(svg, run, title, rows.clone().map(height).sum())?;
+    let mut rest = page.margin(HEADER, 0, 0, 0);
     for row in rows {
+        let panel;
+        (panel, rest) = rest.split_vertically(height(row));
+        let caption = format!("{} [{}]", row.name, row.unit);
+        panel.draw_text(&caption, &font(13.0, TEXT, HPos::Left), (MARGIN, 10))?;
         let limits = limits(row);
-        let most = row.sides.iter().filter_map(|side| side.max);
-        let most = most.chain(limits.iter().map(|limit| limit.0)).fold(0.0, f64::max) * 1.08;
-        let room = WIDTH - LABEL - MARGIN - 20.0;
-        let x = |value: f64| LABEL + room * value / most.max(f64::MIN_POSITIVE);
-        let bottom = top + 12.0 + row.sides.len() as f64 * LINE;
-        drawing.text((MARGIN, top), 13.0, Anchor::Start, &format!("{} [{}]", row.name, row.unit));
-        let step = round_step(most);
-        for value in (0..).map(|count| f64::from(count) * step).take_while(|value| *value <= most) {
-            drawing.line((x(value), top + 12.0), (x(value), bottom), GRID, 1.0);
-            let text = format!("{}", (value * 1e6).round() / 1e6);
-            drawing.text((x(value), bottom + 14.0), 10.0, Anchor::Middle, &text);
+        let end = limits.iter().map(|limit| limit.0).chain(maximum(row)).fold(0.0, f64::max);
+        let lanes = row.sides.len() as f64;
+        let mut chart = ChartBuilder::on(&panel)
+            .margin_top(32)
+            .margin_left(150)
+            .margin_right(44)
+            .x_label_area_size(42)
+            .build_cartesian_2d(0.0..end * 1.08, lanes..0.0)?;
+        chart
+            .configure_mesh()
+            .disable_y_mesh()
+            .max_light_lines(0)
+            .bold_line_style(GRID)
+            .axis_style(GRID)
+            .label_style(font(10.0, TEXT, HPos::Left))
+            .x_label_formatter(&|value| tick(*value))
+            .draw()?;
+        let area = chart.plotting_area();
+        for (limit, text) in &limits {
+            area.draw(&dashed_line(*limit, lanes))?;
+            let (x, y) = chart.backend_coord(&(*limit, 0.0));
+            page.draw_text(text, &font(10.0, TARGET, HPos::Center), (x, y - 8))?;
         }
-        for (value, describe) in &limits {
-            drawing.dashed((x(*value), top + 8.0), (x(*value), bottom), TARGET);
-            drawing.styled((x(*value), top + 4.0), 10.0, Anchor::Middle, TARGET, describe);
-        }
-        for (place, side) in row.sides.iter().enumerate() {
-            let middle = top + 12.0 + (place as f64 + 0.5) * LINE;
-            let colour = colour(&side.name);
-            drawing.styled((LABEL - 10.0, middle + 4.0), 12.0, Anchor::End, colour, &side.name);
-            for (number, value) in side.values.iter().enumerate() {
-                // Offset the dots slightly, so that equal values remain visible.
-                let shift = (number % 5) as f64 * 4.0 - 8.0;
-                drawing.dot((x(*value), middle + shift), 4.0, colour);
+        for (lane, side) in row.sides.iter().enumerate() {
+            let (middle, color) = (lane as f64 + 0.5, color(&side.name));
+            let (x, y) = chart.backend_coord(&(0.0, middle));
+            page.draw_text(&side.name, &font(12.0, color, HPos::Right), (x - 10, y))?;
+            for (index, value) in side.values.iter().enumerate() {
+                // Offset and translucent, so that equal values remain visible.
+                let y = middle + (index % 5) as f64 * 0.1 - 0.2;
+                area.draw(&Circle::new((*value, y), 4, color.mix(0.75).filled()))?;
             }
-            if let Some(median) = side.median {
-                drawing.line((x(median), middle - 15.0), (x(median), middle + 15.0), "#222", 2.5);
+            if let Some(x) = side.median {
+                let bar = [(x, middle - 0.375), (x, middle + 0.375)];
+                area.draw(&PathElement::new(bar, BLACK.stroke_width(2)))?;
             }
         }
-        top = bottom + PANEL - 12.0;
     }
-    drawing.finish()
-}
-
-/// Returns a step of 1, 2 or 5 times a power of ten that gives at most ten grid lines up to `most`.
-fn round_step(most: f64) -> f64 {
-    let power = 10_f64.powf((most / 10.0).log10().floor());
-    let steps = [1.0, 2.0, 5.0, 10.0].map(|digit| digit * power);
-    steps.into_iter().find(|step| most / step <= 10.0).unwrap_or(most)
+    Ok(page.present()?)
 }
 
 fn limits(row: &Outcome) -> Vec<(f64, String)> {
@@ -253,10 +283,20 @@ fn limits(row: &Outcome) -> Vec<(f64, String)> {
 mod tests {
     use super::*;
 
+    /// Run with `UPDATE=1` to redraw the plots.
     #[test]
-    fn steps_are_round_and_few() {
-        assert_eq!(round_step(1573.0), 200.0);
-        assert_eq!(round_step(2.16), 0.5);
-        assert_eq!(round_step(100.0), 10.0);
+    fn published_plots_match_published_results() -> Result<()> {
+        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/benchmarks");
+        let run = serde_json::from_str(std::fs::read_to_string(docs.join("core.json"))?.leak())?;
+        if std::env::var_os("UPDATE").is_some() {
+            write(&docs, &run)?;
+        }
+        for (name, plot) in PLOTS {
+            let mut svg = String::new();
+            plot(&mut svg, &run)?;
+            let is_current = svg == std::fs::read_to_string(docs.join(name))?;
+            assert!(is_current, "{name} is out of date; run this test with UPDATE=1");
+        }
+        Ok(())
     }
 }

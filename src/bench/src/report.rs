@@ -28,6 +28,7 @@ struct Row {
 
 /// The whole run, as it is written to the file.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(serde::Deserialize), serde(bound(deserialize = "'de: 'static")))]
 pub(super) struct Run {
     pub(super) commit: Option<String>,
     pub(super) machine: Machine,
@@ -42,6 +43,7 @@ pub(super) struct Run {
 
 /// A row with its verdict.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(serde::Deserialize))]
 pub(super) struct Outcome {
     pub(super) name: &'static str,
     pub(super) about: &'static str,
@@ -73,6 +75,7 @@ pub(super) struct Outcome {
 
 /// The result of one condition of a target.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(serde::Deserialize))]
 pub(super) struct Verdict {
     pub(super) what: String,
     /// The number that is compared.
@@ -82,6 +85,7 @@ pub(super) struct Verdict {
 
 /// One side's numbers.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(serde::Deserialize))]
 pub(super) struct Side {
     pub(super) name: String,
     pub(super) median: Option<f64>,

@@ -79,6 +79,7 @@ impl Sample {
 
 /// CPU time per request, in µs.
 #[derive(Clone, Copy, Debug, Serialize)]
+#[cfg_attr(test, derive(serde::Deserialize))]
 pub(super) struct Cpu {
     /// The CPU time of all servers combined, in µs.
     pub(super) servers_us: f64,
