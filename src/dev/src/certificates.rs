@@ -26,7 +26,7 @@ impl Secrets {
     ///
     /// # Errors
     /// A file system operation or the random number generator fails.
-    pub(super) fn find_or_make(directory: &Directory, nodes: u16) -> Result<Self, DevError> {
+    pub(super) fn load_or_generate(directory: &Directory, nodes: u16) -> Result<Self, DevError> {
         let tls = directory.subdirectory("tls")?;
         let secrets = directory.subdirectory("secrets")?;
         let made =
@@ -38,7 +38,7 @@ impl Secrets {
         }
         // The CA certificate is written last, so its presence means that all certificates exist.
         if !made.authority().exists() {
-            make_certificates(&made, nodes)
+            generate_certificates(&made, nodes)
                 .map_err(|error| DevError::Certificates(error.to_string()))?
                 .iter()
                 .try_for_each(|(path, pem)| write_private(path, pem.as_bytes()))?;
@@ -70,7 +70,7 @@ fn random_hex() -> Result<String, DevError> {
 }
 
 /// Generates the certificates. The CA's key is discarded afterward, so no more certificates can be signed.
-fn make_certificates(
+fn generate_certificates(
     secrets: &Secrets,
     nodes: u16,
 ) -> Result<Vec<(PathBuf, String)>, rcgen::Error> {
@@ -111,7 +111,7 @@ mod tests {
     fn certificates_and_secrets_are_generated_once_and_reused() {
         let root = tempfile::tempdir().unwrap();
         let directory = Directory::open(root.path(), false).unwrap();
-        let secrets = Secrets::find_or_make(&directory, 2).unwrap();
+        let secrets = Secrets::load_or_generate(&directory, 2).unwrap();
         let files = [
             secrets.authority(),
             secrets.certificate(1),
@@ -122,7 +122,7 @@ mod tests {
         let first: Vec<String> = files.iter().map(|path| text(path)).collect();
         assert!(first[0].contains("BEGIN CERTIFICATE") && first[2].contains("PRIVATE KEY"));
         assert!(peat_gateway_keys::Kek::parse(&first[3]).is_ok());
-        Secrets::find_or_make(&directory, 2).unwrap();
+        Secrets::load_or_generate(&directory, 2).unwrap();
         let second: Vec<String> = files.iter().map(|path| text(path)).collect();
         assert_eq!(first, second);
     }

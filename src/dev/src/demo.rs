@@ -5,7 +5,8 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use peat_gateway_cli::{CallError, Client, chain, tool};
+use peat_gateway_cli::{chain, tool};
+use peat_gateway_client::{Client, Error};
 use serde_json::Value;
 
 use super::certificates::Secrets;
@@ -33,7 +34,7 @@ pub(super) struct Demo {
     pub(super) mesh_node_port: u16,
     /// The mesh node's write rate, in changes per second; `None` to run without a mesh node.
     pub(super) rate: Option<u32>,
-    pub(super) facts: DemoStatus,
+    pub(super) status: DemoStatus,
     pub(super) sink: SinkTail,
     /// The file sink's ID, once it has been created.
     pub(super) sink_id: String,
@@ -48,7 +49,7 @@ pub(super) struct Demo {
 
 impl Demo {
     /// Returns the line that points the user to the UI on a running node.
-    pub(super) fn invitation(&self) -> String {
+    pub(super) fn usage_hint(&self) -> String {
         let running = self.nodes.iter().zip(self.urls()).find(|(node, _)| node.pid().is_some());
         running.map_or_else(
             || "no nodes are running".to_owned(),
@@ -66,7 +67,7 @@ impl Demo {
         http_ports: Vec<u16>,
         arguments: &Arguments,
     ) -> Result<Self, DevError> {
-        let secrets = Secrets::find_or_make(directory, arguments.nodes)?;
+        let secrets = Secrets::load_or_generate(directory, arguments.nodes)?;
         let sink = directory.subdirectory("sink")?;
         let urls: Vec<String> =
             http_ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
@@ -75,8 +76,8 @@ impl Demo {
             let home = directory.subdirectory(&format!("node-{node}"))?;
             nodes.push(gateway_node(node, http_port, home, &sink, plan, &secrets));
         }
-        let client = Client::new(&urls, None, None)
-            .map_err(|source| DevError::Step { step: "create a client", source })?;
+        let client =
+            client(&urls).map_err(|source| DevError::Step { step: "create a client", source })?;
         Ok(Self {
             directory: directory.path().to_owned(),
             nodes,
@@ -84,7 +85,7 @@ impl Demo {
             client,
             mesh_node_port: plan.mesh_node_port,
             rate: (!arguments.no_mesh).then_some(arguments.rate),
-            facts: DemoStatus::default(),
+            status: DemoStatus::default(),
             sink: SinkTail::new(sink),
             sink_id: String::new(),
             servers: arguments.servers.clone(),
@@ -106,7 +107,7 @@ impl Demo {
     }
 
     /// Shows a message to the user.
-    pub(super) fn say(&mut self, message: &str) {
+    pub(super) fn log(&mut self, message: &str) {
         if self.printing {
             // Ignore errors: a closed stdout must not stop the nodes.
             drop(tool::write(&format!("{message}\n")));
@@ -135,7 +136,7 @@ impl Demo {
     ///
     /// # Errors
     /// The error includes the last lines of the process's log.
-    pub(super) fn nothing_died(&mut self) -> Result<(), DevError> {
+    pub(super) fn check_processes(&mut self) -> Result<(), DevError> {
         for process in self.processes() {
             if let Some(how) = process.died() {
                 return Err(DevError::Died {
@@ -163,45 +164,47 @@ impl Demo {
             })
             .collect();
         for message in dead {
-            self.say(&message);
+            self.log(&message);
         }
-        self.facts.fetch(&self.client, &self.sink_id).await;
+        self.status.fetch(&self.client, &self.sink_id).await;
         self.sink.poll();
         let written = self.mesh_node.as_ref().map_or(0, |node| written_by(&node.log()));
-        self.facts.sample(written, self.sink.total());
+        self.status.sample(written, self.sink.total());
     }
 
     /// Kills the leader with SIGKILL.
     pub(super) fn kill_leader(&mut self) {
-        let leader =
-            self.facts.leader().and_then(|address| self.urls.iter().position(|url| url == address));
+        let leader = self
+            .status
+            .leader()
+            .and_then(|address| self.urls.iter().position(|url| url == address));
         let Some(leader) = leader else {
-            self.say("there is currently no leader; try again");
+            self.log("there is currently no leader; try again");
             return;
         };
         let node = &mut self.nodes[leader];
         let name = node.name().to_owned();
         if node.kill() {
-            self.say(&format!("killed {name}, the leader, with SIGKILL"));
+            self.log(&format!("killed {name}, the leader, with SIGKILL"));
         } else {
-            self.say(&format!("{name} is already dead"));
+            self.log(&format!("{name} is already dead"));
         }
     }
 
     /// Restarts all dead processes.
     pub(super) fn restart_dead(&mut self) {
-        let mut said = Vec::new();
+        let mut messages = Vec::new();
         for process in self.processes().filter(|process| process.pid().is_none()) {
-            said.push(match process.start() {
+            messages.push(match process.start() {
                 Ok(()) => format!("restarted {}", process.name()),
                 Err(error) => chain(&error),
             });
         }
-        if said.is_empty() {
-            said.push("all processes are running".into());
+        if messages.is_empty() {
+            messages.push("all processes are running".into());
         }
-        for message in said {
-            self.say(&message);
+        for message in messages {
+            self.log(&message);
         }
     }
 
@@ -222,7 +225,7 @@ impl Demo {
 
     async fn report_end(&mut self, process: &mut Process) {
         if let Some(wrong) = process.wait().await {
-            self.say(&format!("{} {wrong}", process.name()));
+            self.log(&format!("{} {wrong}", process.name()));
         }
     }
 
@@ -230,15 +233,15 @@ impl Demo {
     ///
     /// # Errors
     /// Stdout can't be written.
-    pub(super) fn print_facts(&mut self) -> io::Result<()> {
-        let rates = self.facts.rates();
-        let (mesh, journal, sink) = self.facts.totals();
+    pub(super) fn print_status(&mut self) -> io::Result<()> {
+        let rates = self.status.rates();
+        let (mesh, journal, sink) = self.status.totals();
         let nodes: Vec<String> = self
             .nodes
             .iter()
             .zip(&self.urls)
             .map(|(process, url)| {
-                let node = self.facts.node(url).cloned().unwrap_or_default();
+                let node = self.status.node(url).cloned().unwrap_or_default();
                 let (name, term, applied) = (process.name(), node.term, node.applied_index);
                 match process.pid() {
                     Some(pid) => {
@@ -255,7 +258,7 @@ impl Demo {
             rates.journal,
             rates.sink,
         );
-        text.extend(self.facts.server_sinks.iter().map(|sink| format!("{}\n", sink.line)));
+        text.extend(self.status.server_sinks.iter().map(|sink| format!("{}\n", sink.line)));
         let new = usize::try_from(sink - self.sink_shown.min(sink)).unwrap_or(usize::MAX);
         self.sink_shown = sink;
         for line in self.sink.newest(new.min(SINK_LINES_PRINTED)) {
@@ -328,9 +331,15 @@ impl Demo {
     }
 
     /// Creates a client for a single node, for readiness checks.
-    pub(super) fn client_of(&self, node: usize) -> Result<Client, CallError> {
-        Client::new(std::slice::from_ref(&self.urls[node]), None, None)
+    pub(super) fn client_of(&self, node: usize) -> Result<Client, Error> {
+        client(std::slice::from_ref(&self.urls[node]))
     }
+}
+
+/// Returns a client without retries, because the demo checks between attempts that its processes are alive.
+fn client(urls: &[String]) -> Result<Client, Error> {
+    let http = peat_gateway_net::builder(None).map_err(|error| Error::Usage(error.to_string()))?;
+    Client::builder(urls).http(http).retries(0).build()
 }
 
 /// Returns the number of changes that the mesh node has written in all runs, from its latest status line.

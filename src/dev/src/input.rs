@@ -38,7 +38,7 @@ impl Input {
                     continue;
                 }
                 let Ok(event) = event::read() else { return };
-                if let Some(request) = of_event(&event)
+                if let Some(request) = from_event(&event)
                     && send.blocking_send(request).is_err()
                 {
                     return;
@@ -51,7 +51,7 @@ impl Input {
     pub(super) fn lines() -> Self {
         Self::on_thread(|send| {
             for line in std::io::stdin().lock().lines().map_while(Result::ok) {
-                if let Some(request) = of_line(&line)
+                if let Some(request) = from_line(&line)
                     && send.blocking_send(request).is_err()
                 {
                     return;
@@ -76,7 +76,7 @@ impl Input {
     }
 }
 
-fn of_line(line: &str) -> Option<Request> {
+fn from_line(line: &str) -> Option<Request> {
     match line.trim() {
         "k" => Some(Request::Kill),
         "r" => Some(Request::Restart),
@@ -85,7 +85,7 @@ fn of_line(line: &str) -> Option<Request> {
     }
 }
 
-fn of_event(event: &Event) -> Option<Request> {
+fn from_event(event: &Event) -> Option<Request> {
     match event {
         Event::Resize(..) => Some(Request::Redraw),
         Event::Key(key) if key.kind == KeyEventKind::Press => match key.code {
@@ -110,12 +110,12 @@ mod tests {
 
     #[test]
     fn keys_and_lines_map_to_the_same_requests() {
-        let key = |code, modifiers| of_event(&Event::Key(KeyEvent::new(code, modifiers)));
-        assert_eq!(key(KeyCode::Char('k'), KeyModifiers::NONE), of_line("k\n"));
-        assert_eq!(key(KeyCode::Char('r'), KeyModifiers::NONE), of_line(" r "));
+        let key = |code, modifiers| from_event(&Event::Key(KeyEvent::new(code, modifiers)));
+        assert_eq!(key(KeyCode::Char('k'), KeyModifiers::NONE), from_line("k\n"));
+        assert_eq!(key(KeyCode::Char('r'), KeyModifiers::NONE), from_line(" r "));
         assert_eq!(key(KeyCode::Char('q'), KeyModifiers::NONE), Some(Request::Quit));
         assert_eq!(key(KeyCode::Char('c'), KeyModifiers::CONTROL), Some(Request::Quit));
         assert_eq!(key(KeyCode::Char('c'), KeyModifiers::NONE), None);
-        assert_eq!(of_line("kill"), None);
+        assert_eq!(from_line("kill"), None);
     }
 }

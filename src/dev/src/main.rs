@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use peat_gateway_cli::tool::{SinkServers, on_this_thread};
-use peat_gateway_cli::{CallError, Exit, Failure, chain, parse_and_run};
+use peat_gateway_cli::{Exit, Failure, chain, parse_and_run};
 use peat_gateway_config::path_argument;
 use thiserror::Error;
 use tokio::signal::unix::{SignalKind, signal};
@@ -98,14 +98,14 @@ enum DevError {
         path: PathBuf,
     },
     /// The directory was created with a different number of nodes.
-    #[error("{} contains a cluster of {held} nodes, not {asked}: pass --nodes {held}, or --fresh to start over", path.display())]
+    #[error("{} contains a cluster of {existing} nodes, not {requested}: pass --nodes {existing}, or --fresh to start over", path.display())]
     OtherNodes {
         /// The directory of the earlier run.
         path: PathBuf,
         /// The number of nodes whose data the directory holds.
-        held: usize,
+        existing: usize,
         /// The number of nodes requested with `--nodes`.
-        asked: u16,
+        requested: u16,
     },
     /// A port is unavailable.
     #[error(
@@ -170,7 +170,7 @@ enum DevError {
         step: &'static str,
         /// The failure of the API call.
         #[source]
-        source: CallError,
+        source: peat_gateway_client::Error,
     },
     /// The terminal can't be used.
     #[error("could not use the terminal")]
@@ -200,12 +200,12 @@ async fn run(arguments: Arguments) -> Result<(), DevError> {
     // Check the ports first, so that --fresh deletes nothing if one is in use.
     let http_ports = plan::http_ports(arguments.port, arguments.nodes)?;
     let directory = Directory::open(&arguments.data, arguments.fresh)?;
-    let plan = Plan::load_or_make(directory.path(), arguments.nodes)?;
+    let plan = Plan::load_or_create(directory.path(), arguments.nodes)?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut stage = Demo::new(&directory, &plan, http_ports, &arguments)?;
+    let mut demo = Demo::new(&directory, &plan, http_ports, &arguments)?;
     let set_up = tokio::select! {
-        done = setup::run(&mut stage) => done,
+        done = setup::run(&mut demo) => done,
         _ = terminate.recv() => Err(DevError::Interrupted),
         _ = interrupt.recv() => Err(DevError::Interrupted),
     };
@@ -219,27 +219,27 @@ async fn run(arguments: Arguments) -> Result<(), DevError> {
                     _ = interrupt.recv() => {}
                 }
             });
-            attend(&mut stage, plain, &mut signalled).await
+            event_loop(&mut demo, plain, &mut signalled).await
         }
     };
-    stage.say("stopping");
-    stage.stop().await;
+    demo.log("stopping");
+    demo.stop().await;
     match ended {
-        Ok(()) => stage.say("stopped"),
-        Err(_) => stage.say("stopped after a failure"),
+        Ok(()) => demo.log("stopped"),
+        Err(_) => demo.log("stopped after a failure"),
     }
     ended
 }
 
 /// Displays the status and handles user input until the user quits or a signal arrives.
-async fn attend(
-    stage: &mut Demo,
+async fn event_loop(
+    demo: &mut Demo,
     plain: bool,
     signalled: &mut (impl Future<Output = ()> + Unpin),
 ) -> Result<(), DevError> {
     let mut screen = if plain {
-        stage.say(&stage.invitation());
-        stage.say(&format!("ready {}", stage.urls().join(" ")));
+        demo.log(&demo.usage_hint());
+        demo.log(&format!("ready {}", demo.urls().join(" ")));
         None
     } else {
         Some(Screen::open()?)
@@ -249,22 +249,22 @@ async fn attend(
     refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            _ = refresh.tick() => stage.refresh().await,
+            _ = refresh.tick() => demo.refresh().await,
             request = input.next() => match request {
-                Request::Kill => stage.kill_leader(),
-                Request::Restart => stage.restart_dead(),
+                Request::Kill => demo.kill_leader(),
+                Request::Restart => demo.restart_dead(),
                 Request::Redraw => {}
                 Request::Quit => break,
             },
             () = &mut *signalled => break,
         }
         match &mut screen {
-            Some(screen) => screen.draw(stage)?,
-            None => stage.print_facts()?,
+            Some(screen) => screen.draw(demo)?,
+            None => demo.print_status()?,
         }
     }
     // Restores the terminal before anything is printed.
     drop(screen);
-    stage.leave_screen();
+    demo.leave_screen();
     Ok(())
 }

@@ -7,6 +7,6 @@ pub(super) const FORMATION: &str = "field";
 /// The file sink's directory name.
 pub(super) const SINK: &str = "stream";
 /// The topic, stream or schema name on each sink server.
-pub(super) const AT_SERVERS: &str = "peat_dev";
+pub(super) const SERVER_SINK_NAME: &str = "peat_dev";
 /// The mesh node's name in the mesh. Its endpoint ID is derived from it.
 pub(super) const MESH_NODE: &str = "unit-1";

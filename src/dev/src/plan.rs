@@ -27,7 +27,7 @@ impl Plan {
     ///
     /// # Errors
     /// The directory was created with a different number of nodes, or one of the plan's ports is in use.
-    pub(super) fn load_or_make(directory: &Path, nodes: u16) -> Result<Self, DevError> {
+    pub(super) fn load_or_create(directory: &Path, nodes: u16) -> Result<Self, DevError> {
         let path = directory.join("dev.json");
         let failed =
             |source| DevError::Directory { path: path.clone(), action: "read".into(), source };
@@ -52,12 +52,12 @@ impl Plan {
     fn make(nodes: u16) -> Result<Self, DevError> {
         let no_port = |source| DevError::Port { port: 0, source };
         // Keep all listeners open until every port is chosen, so that none is assigned twice.
-        let mut held = Vec::new();
+        let mut existing = Vec::new();
         let mut peer_ports = Vec::new();
         for _ in 0..nodes {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(no_port)?;
             peer_ports.push(listener.local_addr().map_err(no_port)?.port());
-            held.push(listener);
+            existing.push(listener);
         }
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).map_err(no_port)?;
         let mesh_node_port = socket.local_addr().map_err(no_port)?.port();
@@ -65,9 +65,13 @@ impl Plan {
     }
 
     fn check(&self, directory: &Path, nodes: u16) -> Result<(), DevError> {
-        let held = self.peer_ports.len();
-        if held != usize::from(nodes) {
-            return Err(DevError::OtherNodes { path: directory.to_owned(), held, asked: nodes });
+        let existing = self.peer_ports.len();
+        if existing != usize::from(nodes) {
+            return Err(DevError::OtherNodes {
+                path: directory.to_owned(),
+                existing,
+                requested: nodes,
+            });
         }
         for port in &self.peer_ports {
             free_tcp(*port)?;
@@ -108,10 +112,10 @@ mod tests {
     #[test]
     fn a_second_run_reuses_the_ports_and_rejects_a_different_node_count() {
         let root = tempfile::tempdir().unwrap();
-        let plan = Plan::load_or_make(root.path(), 3).unwrap();
+        let plan = Plan::load_or_create(root.path(), 3).unwrap();
         assert_eq!(plan.peer_ports.len(), 3);
-        assert_eq!(Plan::load_or_make(root.path(), 3).unwrap(), plan);
-        let error = Plan::load_or_make(root.path(), 5).unwrap_err();
+        assert_eq!(Plan::load_or_create(root.path(), 3).unwrap(), plan);
+        let error = Plan::load_or_create(root.path(), 5).unwrap_err();
         assert!(error.to_string().contains("--nodes 3"), "{error}");
     }
 
@@ -129,7 +133,7 @@ mod tests {
     fn a_corrupt_plan_is_rejected_not_replaced() {
         let root = tempfile::tempdir().unwrap();
         std::fs::write(root.path().join("dev.json"), "{\"peer_ports\": 1}").unwrap();
-        assert!(Plan::load_or_make(root.path(), 3).is_err());
+        assert!(Plan::load_or_create(root.path(), 3).is_err());
         assert_eq!(std::fs::read(root.path().join("dev.json")).unwrap().len(), 17);
     }
 }

@@ -32,9 +32,9 @@ impl Screen {
     ///
     /// # Errors
     /// The terminal is gone.
-    pub(super) fn draw(&mut self, stage: &mut Demo) -> io::Result<()> {
-        stage.enter_screen();
-        self.terminal.draw(|frame| draw(frame, stage)).map(drop)
+    pub(super) fn draw(&mut self, demo: &mut Demo) -> io::Result<()> {
+        demo.enter_screen();
+        self.terminal.draw(|frame| draw(frame, demo)).map(drop)
     }
 }
 
@@ -44,39 +44,39 @@ impl Drop for Screen {
     }
 }
 
-fn draw(frame: &mut Frame, stage: &Demo) {
-    let nodes_height = u16::try_from(stage.nodes.len()).unwrap_or(u16::MAX).saturating_add(3);
+fn draw(frame: &mut Frame, demo: &Demo) {
+    let nodes_height = u16::try_from(demo.nodes.len()).unwrap_or(u16::MAX).saturating_add(3);
     let [link, nodes, flow, messages, sink, keys] = Layout::vertical([
         Constraint::Length(1),
         Constraint::Length(nodes_height),
-        Constraint::Length(3 + stage.facts.server_sinks.len() as u16),
+        Constraint::Length(3 + demo.status.server_sinks.len() as u16),
         Constraint::Length(MESSAGES_HEIGHT),
         Constraint::Min(3),
         Constraint::Length(1),
     ])
     .areas(frame.area());
     let bold = Style::new().add_modifier(Modifier::BOLD);
-    frame.render_widget(Line::styled(format!(" {}", stage.invitation()), bold), link);
-    frame.render_widget(node_table(stage), nodes);
-    frame.render_widget(flow_line(stage), flow);
+    frame.render_widget(Line::styled(format!(" {}", demo.usage_hint()), bold), link);
+    frame.render_widget(node_table(demo), nodes);
+    frame.render_widget(flow_line(demo), flow);
     let room = usize::from(MESSAGES_HEIGHT) - 2;
-    let lines: Vec<&str> = stage.messages().flat_map(str::lines).collect();
+    let lines: Vec<&str> = demo.messages().flat_map(str::lines).collect();
     frame.render_widget(newest("messages", &lines, room), messages);
     let room = usize::from(sink.height.saturating_sub(2));
-    let lines: Vec<String> = stage.sink.newest(room).map(event_line).collect();
+    let lines: Vec<String> = demo.sink.newest(room).map(event_line).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     frame.render_widget(newest("file sink events", &lines, room), sink);
     let help = " k kill the leader   r restart dead processes   q quit";
     frame.render_widget(Line::styled(help, Style::new().add_modifier(Modifier::DIM)), keys);
 }
 
-fn node_table(stage: &Demo) -> Table<'static> {
-    let rows: Vec<Row> = stage
+fn node_table(demo: &Demo) -> Table<'static> {
+    let rows: Vec<Row> = demo
         .nodes
         .iter()
-        .zip(stage.urls())
+        .zip(demo.urls())
         .map(|(process, url)| {
-            let node = stage.facts.node(url).cloned().unwrap_or_default();
+            let node = demo.status.node(url).cloned().unwrap_or_default();
             let (role, style) = match (process.pid(), node.role.as_str()) {
                 (None, _) => ("dead".to_owned(), Style::new().fg(Color::Red)),
                 (_, "leader") => (node.role, Style::new().fg(Color::Green)),
@@ -107,14 +107,14 @@ fn node_table(stage: &Demo) -> Table<'static> {
     Table::new(rows, widths).header(header).block(Block::bordered().title(" peat-gateway dev "))
 }
 
-fn flow_line(stage: &Demo) -> Paragraph<'static> {
-    let rates = stage.facts.rates();
-    let (mesh, journal, sink) = stage.facts.totals();
+fn flow_line(demo: &Demo) -> Paragraph<'static> {
+    let rates = demo.status.rates();
+    let (mesh, journal, sink) = demo.status.totals();
     let mut text = format!(
         "mesh {:.0}/s ({mesh})  →  journal {:.0}/s ({journal})  →  sink {:.0}/s ({sink})",
         rates.mesh, rates.journal, rates.sink
     );
-    text.extend(stage.facts.server_sinks.iter().map(|sink| format!("\n{}", sink.line)));
+    text.extend(demo.status.server_sinks.iter().map(|sink| format!("\n{}", sink.line)));
     Paragraph::new(text).block(Block::bordered().title(" changes "))
 }
 

@@ -2,14 +2,17 @@
 
 use std::time::{Duration, Instant};
 
-use peat_gateway_cli::{Call, CallError};
-use reqwest::Method;
-use serde_json::{Value, json};
+use peat_gateway_client::types::{
+    Access, EnrollmentBody, FileSink, Filter, FormationBody, FormationPatch, NewOrganization,
+    Policy, QuotasPatch, SinkBody, SinkPatch, SinkType, SinkView, Start,
+};
+use peat_gateway_client::{Error, Request, requests};
+use serde::de::DeserializeOwned;
 
 use super::DevError;
 use super::demo::Demo;
 use super::directory::write_private;
-use super::names::{AT_SERVERS, FORMATION, MESH_NODE, ORG, SINK};
+use super::names::{FORMATION, MESH_NODE, ORG, SERVER_SINK_NAME, SINK};
 use super::status::ServerSink;
 
 /// Timeout for one step, long enough for a slow machine.
@@ -21,44 +24,46 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 ///
 /// # Errors
 /// A process exited, or a step was rejected or timed out.
-pub(super) async fn run(stage: &mut Demo) -> Result<(), DevError> {
-    stage.say(&format!("starting {} nodes in {}", stage.nodes.len(), stage.directory.display()));
-    for node in &mut stage.nodes {
+pub(super) async fn run(demo: &mut Demo) -> Result<(), DevError> {
+    demo.log(&format!("starting {} nodes in {}", demo.nodes.len(), demo.directory.display()));
+    for node in &mut demo.nodes {
         node.start()?;
     }
-    for node in 0..stage.nodes.len() {
-        ready(stage, node).await?;
-        let (name, url) = (stage.nodes[node].name().to_owned(), stage.urls()[node].clone());
-        stage.say(&format!("{name} is ready on {url}"));
+    for node in 0..demo.nodes.len() {
+        ready(demo, node).await?;
+        let (name, url) = (demo.nodes[node].name().to_owned(), demo.urls()[node].clone());
+        demo.log(&format!("{name} is ready on {url}"));
     }
-    let org = Call::new(Method::POST, &["orgs"]).body(
-        json!({"org_id": ORG, "display_name": "Demonstration", "quotas": {"max_cdc_sinks": 10}}),
-    );
-    ensure(stage, "create the organization", &["orgs", ORG], org).await?;
-    stage.say(&format!("organization {ORG}"));
-    formation(stage).await?;
-    stage.say(&format!("formation {FORMATION}"));
-    sink(stage).await?;
-    stage.say(&format!("file sink in {}", stage.directory.join("sink").display()));
-    if let Some(rate) = stage.rate {
-        mesh_node(stage, rate).await?;
-        stage.say(&format!("mesh node {MESH_NODE}, {rate} changes/s"));
+    let create = requests::create_organization(&NewOrganization {
+        org_id: ORG.into(),
+        display_name: "Demonstration".into(),
+        quotas: Some(QuotasPatch { max_cdc_sinks: Some(10), ..QuotasPatch::default() }),
+    });
+    ensure(demo, "create the organization", requests::get_organization(ORG), create).await?;
+    demo.log(&format!("organization {ORG}"));
+    formation(demo).await?;
+    demo.log(&format!("formation {FORMATION}"));
+    sink(demo).await?;
+    demo.log(&format!("file sink in {}", demo.directory.join("sink").display()));
+    if let Some(rate) = demo.rate {
+        mesh_node(demo, rate).await?;
+        demo.log(&format!("mesh node {MESH_NODE}, {rate} changes/s"));
     }
     Ok(())
 }
 
-async fn ready(stage: &mut Demo, node: usize) -> Result<(), DevError> {
+async fn ready(demo: &mut Demo, node: usize) -> Result<(), DevError> {
     let begin = Instant::now();
-    let client = stage
+    let client = demo
         .client_of(node)
         .map_err(|source| DevError::Step { step: "create a client", source })?;
-    while client.call(Call::get(&["readyz"])).await.is_err() {
-        stage.nothing_died()?;
+    while client.send(requests::readyz()).await.is_err() {
+        demo.check_processes()?;
         if begin.elapsed() > STEP_TIMEOUT {
             return Err(DevError::TooSlow {
-                waiting_for: format!("readiness of {}", stage.nodes[node].name()),
+                waiting_for: format!("readiness of {}", demo.nodes[node].name()),
                 after: STEP_TIMEOUT,
-                path: stage.directory.clone(),
+                path: demo.directory.clone(),
             });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -67,13 +72,17 @@ async fn ready(stage: &mut Demo, node: usize) -> Result<(), DevError> {
 }
 
 /// Runs a step, retrying while the cluster isn't ready.
-async fn step(stage: &mut Demo, name: &'static str, call: Call) -> Result<Value, DevError> {
+async fn step<T: DeserializeOwned>(
+    demo: &mut Demo,
+    name: &'static str,
+    request: Request<T>,
+) -> Result<T, DevError> {
     let begin = Instant::now();
     loop {
-        match stage.client.call(call.clone()).await {
-            Ok(answer) => return Ok(answer.body),
-            Err(error) if can_wait(&error) && begin.elapsed() < STEP_TIMEOUT => {
-                stage.nothing_died()?;
+        match demo.client.call(request.clone()).await {
+            Ok(response) => return Ok(response),
+            Err(error) if is_retryable(&error) && begin.elapsed() < STEP_TIMEOUT => {
+                demo.check_processes()?;
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             Err(source) => return Err(DevError::Step { step: name, source }),
@@ -83,83 +92,99 @@ async fn step(stage: &mut Demo, name: &'static str, call: Call) -> Result<Value,
 
 /// Whether an error is retryable. Nodes report that they aren't ready until the first leader is active. Every
 /// step is safe to repeat.
-fn can_wait(error: &CallError) -> bool {
+fn is_retryable(error: &Error) -> bool {
     match error {
-        CallError::Problem { status, .. } => matches!(status, 429 | 503 | 504),
-        CallError::Unreachable { .. } | CallError::Lost { .. } => true,
-        CallError::Usage(_) | CallError::Unexpected { .. } => false,
+        Error::Problem { status, .. } => matches!(status, 429 | 503 | 504),
+        Error::Unreachable { .. } | Error::Lost { .. } => true,
+        Error::Usage(_) | Error::Unexpected { .. } => false,
     }
 }
 
 /// Returns a resource that an earlier run created, or creates it.
-async fn ensure(
-    stage: &mut Demo,
+async fn ensure<T: DeserializeOwned>(
+    demo: &mut Demo,
     name: &'static str,
-    path: &[&str],
-    create: Call,
-) -> Result<Value, DevError> {
-    match step(stage, name, Call::get(path)).await {
-        Err(DevError::Step { source: CallError::Problem { status: 404, .. }, .. }) => {
-            step(stage, name, create).await
+    get: Request<T>,
+    create: Request<T>,
+) -> Result<T, DevError> {
+    match step(demo, name, get).await {
+        Err(DevError::Step { source: Error::Problem { status: 404, .. }, .. }) => {
+            step(demo, name, create).await
         }
         found => found,
     }
 }
 
-async fn formation(stage: &mut Demo) -> Result<(), DevError> {
-    let peers = json!([format!("{MESH_NODE}@127.0.0.1:{}", stage.mesh_node_port)]);
-    let call = Call::new(Method::POST, &["orgs", ORG, "formations"]).body(json!({
-        "app_id": FORMATION,
-        "enrollment_policy": "Open",
-        "static_peers": peers,
-        // The demo's mesh node has no certificate, and must keep working while the user experiments with
-        // device enrollment.
-        "enrollment": {"mesh_access": "secret"},
-    }));
-    let path = ["orgs", ORG, "formations", FORMATION];
-    let formation = ensure(stage, "create the formation", &path, call).await?;
+async fn formation(demo: &mut Demo) -> Result<(), DevError> {
+    let peers = vec![format!("{MESH_NODE}@127.0.0.1:{}", demo.mesh_node_port)];
+    let create = requests::create_formation(
+        ORG,
+        &FormationBody {
+            app_id: FORMATION.into(),
+            enrollment_policy: Policy::Open,
+            static_peers: peers.clone(),
+            // The demo's mesh node has no certificate, and must keep working while the user experiments with
+            // device enrollment.
+            enrollment: Some(EnrollmentBody {
+                mesh_access: Some(Access::Secret),
+                ..EnrollmentBody::default()
+            }),
+            ..FormationBody::default()
+        },
+    );
+    let get = requests::get_formation(ORG, FORMATION);
+    let formation = ensure(demo, "create the formation", get, create).await?;
     // The directory may be from a run whose mesh node used a different port.
-    if formation.get("static_peers") != Some(&peers) {
-        let call = Call::new(Method::PATCH, &path).body(json!({"static_peers": peers}));
-        step(stage, "add the mesh node to the formation", call).await?;
+    if formation.static_peers != peers {
+        let patch = FormationPatch { static_peers: Some(peers), ..FormationPatch::default() };
+        let update = requests::update_formation(ORG, FORMATION, &patch);
+        step(demo, "add the mesh node to the formation", update).await?;
     }
     Ok(())
 }
 
-async fn sink(stage: &mut Demo) -> Result<(), DevError> {
-    let path = ["orgs", ORG, "sinks"];
-    let sinks = stage
-        .client
-        .list(Call::get(&path))
-        .await
+async fn sink(demo: &mut Demo) -> Result<(), DevError> {
+    let sinks = (demo.client.list(requests::list_sinks(ORG)).await)
+        .and_then(|sinks| sinks.decode())
         .map_err(|source| DevError::Step { step: "list the sinks", source })?;
-    let ours = |sink: &&Value| sink.pointer("/sink_type/File/name") == Some(&SINK.into());
-    let sink = match sinks.iter().find(ours) {
+    let sink = match sinks.iter().find(|sink| sink.sink_type["File"]["name"] == SINK) {
         Some(sink) => sink.clone(),
         None => {
-            let call = Call::new(Method::POST, &path)
-                .body(json!({"sink_type": {"File": {"name": SINK}}, "start": "earliest"}));
-            step(stage, "create the sink", call).await?
+            let file = FileSink { name: SINK.into(), rotate_bytes: None, rotate_ms: None };
+            step(demo, "create the sink", create_sink(SinkType::File(file), Start::Earliest))
+                .await?
         }
     };
-    let id = sink.get("sink_id").and_then(Value::as_str).unwrap_or_default();
-    stage.sink_id = id.to_owned();
-    if sink["name"].is_null() {
-        name_sink(stage, id, "Files").await?;
+    if sink.name.is_none() {
+        name_sink(demo, &sink.sink_id, "Files").await?;
     }
-    server_sinks(stage, &sinks).await
+    demo.sink_id = sink.sink_id;
+    server_sinks(demo, &sinks).await
+}
+
+fn create_sink(sink_type: SinkType, start: Start) -> Request<SinkView> {
+    let body = SinkBody {
+        name: None,
+        sink_type,
+        filter: Filter::default(),
+        start,
+        credentials: None,
+        order: None,
+        attempts_max: None,
+        unwrap_value: None,
+    };
+    requests::create_sink(ORG, &body)
 }
 
 /// Names a sink in a separate request, so that a rejection affects only the name. A cluster from an older run
 /// may not support names yet, or the user may have given the name to another sink.
-async fn name_sink(stage: &mut Demo, id: &str, name: &str) -> Result<(), DevError> {
-    let call = Call::new(Method::PATCH, &["orgs", ORG, "sinks", id]).body(json!({"name": name}));
-    match step(stage, "name a sink", call).await {
+async fn name_sink(demo: &mut Demo, id: &str, name: &str) -> Result<(), DevError> {
+    let patch = SinkPatch { name: Some(name.into()), ..SinkPatch::default() };
+    match step(demo, "name a sink", requests::update_sink(ORG, id, &patch)).await {
         Err(DevError::Step {
-            source: refusal @ CallError::Problem { status: 400..500, .. },
-            ..
+            source: rejection @ Error::Problem { status: 400..500, .. }, ..
         }) => {
-            stage.say(&format!("could not name sink {id}: {refusal}"));
+            demo.log(&format!("could not name sink {id}: {rejection}"));
             Ok(())
         }
         named => named.map(drop),
@@ -168,47 +193,34 @@ async fn name_sink(stage: &mut Demo, id: &str, name: &str) -> Result<(), DevErro
 
 /// Creates a sink for each configured server, starting with a snapshot of all documents. Deletes such sinks
 /// from earlier runs, because their servers may be gone.
-async fn server_sinks(stage: &mut Demo, earlier: &[Value]) -> Result<(), DevError> {
-    let id = |sink: &Value| sink["sink_id"].as_str().unwrap_or_default().to_owned();
-    for sink in earlier
-        .iter()
-        .filter(|sink| sink["sink_type"].to_string().contains(&format!("\"{AT_SERVERS}\"")))
-    {
-        let call = Call::new(Method::DELETE, &["orgs", ORG, "sinks", &id(sink)]);
-        step(stage, "delete a sink from an earlier run", call).await?;
+async fn server_sinks(demo: &mut Demo, earlier: &[SinkView]) -> Result<(), DevError> {
+    let marker = format!("\"{SERVER_SINK_NAME}\"");
+    for sink in earlier.iter().filter(|sink| sink.sink_type.to_string().contains(&marker)) {
+        let delete = requests::delete_sink(ORG, &sink.sink_id);
+        step(demo, "delete a sink from an earlier run", delete).await?;
     }
-    for (kind, sink_type) in stage.servers.sink_types(AT_SERVERS) {
+    for (kind, sink_type) in demo.servers.sinks(SERVER_SINK_NAME) {
         let Some(sink_type) = sink_type else { continue };
-        let call = Call::new(Method::POST, &["orgs", ORG, "sinks"])
-            .body(json!({"sink_type": sink_type, "start": "snapshot"}));
-        let sink = step(stage, "create a sink", call).await?;
-        name_sink(stage, &id(&sink), if kind == "Nats" { "NATS" } else { kind }).await?;
-        stage.say(&format!("{kind} sink {}", sink["sink_type"][kind]));
-        stage.facts.server_sinks.push(ServerSink { kind, id: id(&sink), line: kind.to_owned() });
+        let sink = step(demo, "create a sink", create_sink(sink_type, Start::Snapshot)).await?;
+        name_sink(demo, &sink.sink_id, if kind == "Nats" { "NATS" } else { kind }).await?;
+        demo.log(&format!("{kind} sink {}", sink.sink_type[kind]));
+        demo.status.server_sinks.push(ServerSink { kind, id: sink.sink_id, line: kind.to_owned() });
     }
     Ok(())
 }
 
-async fn mesh_node(stage: &mut Demo, rate: u32) -> Result<(), DevError> {
-    let path = ["orgs", ORG, "formations", FORMATION, "credentials"];
-    let body = step(stage, "fetch the mesh node's credentials", Call::get(&path)).await?;
-    let credentials =
-        body.get("credentials").and_then(Value::as_str).ok_or_else(|| DevError::Step {
-            step: "fetch the mesh node's credentials",
-            source: CallError::Unexpected {
-                url: stage.urls()[0].clone(),
-                reason: "it contains no credentials".into(),
-            },
-        })?;
-    let home = stage.directory.join("mesh-node");
+async fn mesh_node(demo: &mut Demo, rate: u32) -> Result<(), DevError> {
+    let export = requests::get_mesh_credentials(ORG, FORMATION);
+    let credentials = step(demo, "fetch the mesh node's credentials", export).await?.credentials;
+    let home = demo.directory.join("mesh-node");
     std::fs::create_dir_all(&home).map_err(|source| DevError::Directory {
         path: home.clone(),
         action: "create".into(),
         source,
     })?;
     write_private(&home.join("credentials"), credentials.as_bytes())?;
-    let mut process = stage.describe_mesh_node(home, rate);
+    let mut process = demo.describe_mesh_node(home, rate);
     process.start()?;
-    stage.mesh_node = Some(process);
+    demo.mesh_node = Some(process);
     Ok(())
 }

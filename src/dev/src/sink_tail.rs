@@ -87,8 +87,8 @@ fn read_new(path: &Path, position: &mut Position) -> io::Result<Vec<String>> {
     file.seek(SeekFrom::Start(position.offset))?;
     let mut bytes = std::mem::take(&mut position.unfinished);
     position.offset += file.take(READ_BYTES_MAX).read_to_end(&mut bytes)? as u64;
-    let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-    position.unfinished = bytes.split_off(whole);
+    let complete_len = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+    position.unfinished = bytes.split_off(complete_len);
     Ok(String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect())
 }
 

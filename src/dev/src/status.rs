@@ -5,13 +5,18 @@ use std::time::Instant;
 
 use futures_util::future::join_all;
 use peat_gateway_cli::tool::cell;
-use peat_gateway_cli::{Call, Client};
-use serde_json::Value;
+use peat_gateway_client::types::NodeView;
+use peat_gateway_client::types::query::{ConsistencyQuery, ReadConsistency};
+use peat_gateway_client::{Client, requests};
+use serde_json::json;
 
 use super::names::ORG;
 
 /// Number of samples that rates are averaged over. A few seconds keeps the numbers stable enough to read.
 const SAMPLES_KEPT: usize = 6;
+/// Stale reads keep the display updating while there is no leader.
+const STALE: ConsistencyQuery =
+    ConsistencyQuery { consistency: Some(ReadConsistency::Stale), max_staleness_ms: None };
 
 /// A node's status, as reported by the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,21 +42,16 @@ pub(super) struct ServerSink {
 
 impl ServerSink {
     async fn fetch(&mut self, client: &Client) {
-        let read = |part| {
-            client.call(
-                Call::get(&["orgs", ORG, "sinks", &self.id, part]).query("consistency", "stale"),
-            )
-        };
-        if let (Ok(status), Ok(cursor)) = tokio::join!(read("status"), read("cursor")) {
-            let (state, reason) = (
-                cell(status.body.get("state")),
-                status.body["reason"].as_str().unwrap_or_default(),
-            );
-            let (acknowledged, lag) = (&cursor.body["acknowledged"], &cursor.body["lag"]);
+        let status = client.call(requests::get_sink_status(ORG, &self.id).query(&STALE));
+        let cursor = client.call(requests::get_cursor(ORG, &self.id).query(&STALE));
+        if let (Ok(status), Ok(cursor)) = tokio::join!(status, cursor) {
             self.line = format!(
-                "{:<8} {state} acknowledged={acknowledged} lag={lag} {}",
+                "{:<8} {} acknowledged={} lag={} {}",
                 self.kind,
-                reason.escape_debug()
+                cell(Some(&json!(status.state))),
+                cursor.acknowledged,
+                cursor.lag,
+                status.reason.unwrap_or_default().escape_debug()
             );
         }
     }
@@ -93,21 +93,20 @@ impl DemoStatus {
     /// Queries the cluster. If a request fails, its values are left unchanged. The sink's cursor response
     /// also includes the journal's head.
     pub(super) async fn fetch(&mut self, client: &Client, sink: &str) {
-        let cursor =
-            Call::get(&["orgs", ORG, "sinks", sink, "cursor"]).query("consistency", "stale");
+        let cursor = requests::get_cursor(ORG, sink).query(&STALE);
         let (cluster, cursor) =
-            tokio::join!(client.call(Call::get(&["cluster"])), client.call(cursor));
+            tokio::join!(client.call(requests::get_cluster()), client.call(cursor));
         join_all(self.server_sinks.iter_mut().map(|sink| sink.fetch(client))).await;
         match cluster {
-            Ok(answer) => self.nodes = nodes(&answer.body),
+            Ok(cluster) => self.nodes = cluster.nodes.into_iter().map(NodeStatus::from).collect(),
             Err(_) => {
                 for node in &mut self.nodes {
                     node.role = "?".into();
                 }
             }
         }
-        if let Ok(answer) = cursor {
-            self.journal = answer.body.get("head").and_then(Value::as_u64).unwrap_or(self.journal);
+        if let Ok(cursor) = cursor {
+            self.journal = cursor.head;
         }
     }
 
@@ -153,21 +152,10 @@ impl DemoStatus {
     }
 }
 
-fn nodes(cluster: &Value) -> Vec<NodeStatus> {
-    let text = |node: &Value, field: &str| {
-        node.get(field).and_then(Value::as_str).unwrap_or_default().to_owned()
-    };
-    let number = |node: &Value, field: &str| node.get(field).and_then(Value::as_u64).unwrap_or(0);
-    let nodes = cluster.get("nodes").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-    nodes
-        .iter()
-        .map(|node| NodeStatus {
-            address: text(node, "address"),
-            role: text(node, "role"),
-            term: number(node, "term"),
-            applied_index: number(node, "applied_index"),
-        })
-        .collect()
+impl From<NodeView> for NodeStatus {
+    fn from(NodeView { address, role, term, applied_index, .. }: NodeView) -> Self {
+        Self { address, role: cell(Some(&json!(role))), term, applied_index }
+    }
 }
 
 #[cfg(test)]
@@ -178,8 +166,8 @@ mod tests {
 
     #[test]
     fn rates_are_over_time_and_never_negative() {
-        let mut facts = DemoStatus::default();
-        assert_eq!(facts.rates(), Rates::default());
+        let mut status = DemoStatus::default();
+        assert_eq!(status.rates(), Rates::default());
         let now = Instant::now();
         let sample = |seconds, mesh, journal, sink| Sample {
             at: now + Duration::from_secs(seconds),
@@ -187,18 +175,21 @@ mod tests {
             journal,
             sink,
         };
-        facts.samples.extend([sample(0, 100, 10, 5), sample(2, 140, 30, 0)]);
-        assert_eq!(facts.rates(), Rates { mesh: 20.0, journal: 10.0, sink: 0.0 });
+        status.samples.extend([sample(0, 100, 10, 5), sample(2, 140, 30, 0)]);
+        assert_eq!(status.rates(), Rates { mesh: 20.0, journal: 10.0, sink: 0.0 });
     }
 
     #[test]
     fn the_leader_is_read_from_the_cluster() {
-        let cluster = serde_json::json!({"nodes": [
-            {"address": "http://a", "role": "follower", "term": 2, "applied_index": 7},
-            {"address": "http://b", "role": "leader", "term": 2, "applied_index": 9},
-        ]});
-        let facts = DemoStatus { nodes: nodes(&cluster), ..DemoStatus::default() };
-        assert_eq!(facts.leader(), Some("http://b"));
-        assert_eq!(facts.node("http://a").map(|node| node.applied_index), Some(7));
+        let node = |address: &str, role: &str, applied_index| NodeStatus {
+            address: address.into(),
+            role: role.into(),
+            term: 2,
+            applied_index,
+        };
+        let nodes = vec![node("http://a", "follower", 7), node("http://b", "leader", 9)];
+        let status = DemoStatus { nodes, ..DemoStatus::default() };
+        assert_eq!(status.leader(), Some("http://b"));
+        assert_eq!(status.node("http://a").map(|node| node.applied_index), Some(7));
     }
 }

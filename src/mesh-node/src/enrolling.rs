@@ -2,13 +2,23 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_mesh::certificate::MeshCertificate;
 use zeroize::Zeroizing;
 
 /// Initial retry delay if the gateway didn't respond or the request is pending. Doubles on each retry.
-pub(super) const ASK_DELAY_MIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 /// Maximum delay between enrollment requests.
-pub(super) const ASK_DELAY_MAX: Duration = Duration::from_secs(10);
+pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
+
+/// Returns the delays between enrollment requests. The sequence never ends.
+pub(super) fn retry_delays() -> impl Iterator<Item = Duration> {
+    ExponentialBuilder::new()
+        .with_min_delay(RETRY_DELAY_MIN)
+        .with_max_delay(RETRY_DELAY_MAX)
+        .without_max_times()
+        .build()
+}
 
 /// A certificate, and the formation's secret.
 pub(super) type Membership = (MeshCertificate, Zeroizing<[u8; 32]>);

@@ -49,7 +49,7 @@ pub struct Arguments {
     #[arg(long = "peer", value_name = "ID@ADDRESS")]
     peers: Vec<String>,
     #[command(flatten)]
-    imitation: EmulationOptions,
+    emulation: EmulationOptions,
     /// Write documents from standard input instead of generated ones, and keep running after the input ends
     ///
     /// One JSON object per line: `{"key":"units:a","fields":{"speed":3}}` writes Automerge fields,
@@ -167,7 +167,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 struct OfflineSchedule {
     /// How long the node stays online; `None` means indefinitely.
     every: Option<Duration>,
-    lasts: Duration,
+    duration: Duration,
     online: bool,
     next: Instant,
 }
@@ -175,8 +175,8 @@ struct OfflineSchedule {
 impl OfflineSchedule {
     fn new(arguments: &Arguments) -> Self {
         let every = arguments.offline_every.map(Duration::from_secs);
-        let lasts = Duration::from_secs(arguments.offline_for);
-        Self { every, lasts, online: true, next: Instant::now() + every.unwrap_or_default() }
+        let duration = Duration::from_secs(arguments.offline_for);
+        Self { every, duration, online: true, next: Instant::now() + every.unwrap_or_default() }
     }
 
     /// Waits until the node is due to go offline or come back online. Cancel-safe.
@@ -190,7 +190,7 @@ impl OfflineSchedule {
     /// Toggles the state, and returns whether the node is now online.
     fn turn(&mut self) -> bool {
         self.online = !self.online;
-        let stay = if self.online { self.every.unwrap_or_default() } else { self.lasts };
+        let stay = if self.online { self.every.unwrap_or_default() } else { self.duration };
         self.next = Instant::now() + stay;
         self.online
     }
@@ -252,8 +252,8 @@ impl Arguments {
         let (formation, secret) = (&member.formation_id, &member.formation_secret);
         let mut config = NodeConfig::new(self.name.clone(), formation.clone(), secret.clone());
         config.bind = self.bind;
-        config.habits = self.imitation.habits()?;
-        config.history = self.imitation.history();
+        config.habits = self.emulation.habits()?;
+        config.history = self.emulation.history();
         config.writes_after_tombstone = self.stdin;
         config.endpoint_key = member.certified.as_ref().map(|certified| certified.key.clone());
         for peer in &self.peers {
@@ -375,7 +375,7 @@ mod tests {
         let unit = Duration::from_millis(1);
         let begin = Instant::now();
         let mut absence =
-            OfflineSchedule { every: Some(3 * unit), lasts: unit, online: true, next: begin };
+            OfflineSchedule { every: Some(3 * unit), duration: unit, online: true, next: begin };
         absence.due().await;
         assert!(!absence.turn());
         assert!(absence.next >= begin + unit);

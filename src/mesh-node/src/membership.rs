@@ -30,7 +30,7 @@ use peat_gateway_state::record::renew_after;
 use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
-use super::enrolling::{ASK_DELAY_MAX, ASK_DELAY_MIN, Membership};
+use super::enrolling::{Membership, RETRY_DELAY_MAX, retry_delays};
 use super::over_http::HttpEnrollment;
 
 /// How long a node waits to renew a due or expired certificate before it continues with the old one.
@@ -126,13 +126,14 @@ impl JoinOptions {
             token: self.token()?,
             timestamp_ms: unix_ms(),
         };
-        let way = match self.gateway()? {
+        let transport = match self.gateway()? {
             Some(gateway) => EnrollmentTransport::Mesh(gateway, bind),
             None => EnrollmentTransport::Http(&self.over_http, formation_id),
         };
         let kept = SavedState { directory: state.to_owned() };
         let device = kept.device_key()?;
-        let (certificate, formation_secret) = membership(&kept, &device, &way, application).await?;
+        let (certificate, formation_secret) =
+            membership(&kept, &device, &transport, application).await?;
         Ok(Member {
             formation_id: formation_id.clone(),
             formation_secret,
@@ -173,7 +174,7 @@ impl JoinOptions {
 async fn membership(
     kept: &SavedState,
     device: &SigningKey,
-    way: &EnrollmentTransport<'_>,
+    transport: &EnrollmentTransport<'_>,
     application: Application,
 ) -> Result<Membership, Failure> {
     let is_ours = |certificate: &MeshCertificate| {
@@ -189,12 +190,12 @@ async fn membership(
     }
     let is_member = old.as_ref().is_some_and(|(certificate, _)| certificate.valid_at(unix_ms()));
     let enrolling = async {
-        let (certificate, secret) = match way {
+        let (certificate, secret) = match transport {
             EnrollmentTransport::Mesh(gateway, bind) => {
-                enrol(gateway, &application, device, *bind).await?
+                enroll(gateway, &application, device, *bind).await?
             }
             EnrollmentTransport::Http(http, app) => {
-                http.enrol(app, &application, device, is_member).await?
+                http.enroll(app, &application, device, is_member).await?
             }
         };
         if !is_ours(&certificate) {
@@ -204,14 +205,14 @@ async fn membership(
         kept.keep(&certificate, &secret)?;
         Ok((certificate, secret))
     };
-    let waits_for_person =
-        !is_member && matches!(way, EnrollmentTransport::Http(http, _) if http.waits_for_person());
-    let limit = if waits_for_person { APPROVAL_TIMEOUT } else { RENEWAL_TIMEOUT };
+    let waits_for_user = !is_member
+        && matches!(transport, EnrollmentTransport::Http(http, _) if http.waits_for_user());
+    let limit = if waits_for_user { APPROVAL_TIMEOUT } else { RENEWAL_TIMEOUT };
     let Some(old) = old else { return enrolling.await };
     // The mesh works without a gateway, so a node must be able to start without one too.
     let reason = match timeout(limit, enrolling).await {
         Ok(Ok(new)) => return Ok(new),
-        Ok(Err(refused)) => refused.message().to_owned(),
+        Ok(Err(failure)) => failure.message().to_owned(),
         Err(_) => "timed out waiting for a decision".to_owned(),
     };
     let expires_at_ms = old.0.claims().expires_at_ms;
@@ -231,7 +232,7 @@ fn is_fresh(certificate: &MeshCertificate, now_ms: u64) -> bool {
 }
 
 /// Retries until there is a decision. Every request uses the same key, so the device is admitted only once.
-async fn enrol(
+async fn enroll(
     gateway: &PeerAddress,
     application: &Application,
     device: &SigningKey,
@@ -241,7 +242,7 @@ async fn enrol(
     let endpoint = MeshEndpoint::bind(SecretKey::from_bytes(&*random()?), SocketAddr::new(bind, 0))
         .await
         .map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
-    let mut delay = ASK_DELAY_MIN;
+    let mut delays = retry_delays();
     let decided = loop {
         // Sign each request again, because the gateway rejects an old signature as a replay.
         let application = Application { timestamp_ms: unix_ms(), ..application.clone() };
@@ -257,16 +258,15 @@ async fn enrol(
                 break Err(Failure::new(Exit::Failed, missing));
             }
             Ok(Decision::Denied { reason } | Decision::Revoked { reason }) => {
-                let refused = format!("the gateway denied this node's enrollment: {reason}");
-                break Err(Failure::new(Exit::Forbidden, refused));
+                let message = format!("the gateway denied this node's enrollment: {reason}");
+                break Err(Failure::new(Exit::Forbidden, message));
             }
             Ok(Decision::Pending) => {
                 tracing::warn!("enrollment is pending; retrying")
             }
             Err(error) => tracing::warn!(error = chain(&error), "failed to enroll; retrying"),
         }
-        sleep(delay).await;
-        delay = (delay * 2).min(ASK_DELAY_MAX);
+        sleep(delays.next().unwrap_or(RETRY_DELAY_MAX)).await;
     };
     endpoint.close().await;
     decided

@@ -5,26 +5,23 @@ use std::time::Duration;
 
 use clap::Args;
 use ed25519_dalek::Signer as _;
-use peat_gateway_api_types::statements::vouching_statement;
-use peat_gateway_api_types::statements::{Purpose, statement};
-use peat_gateway_cli::authorities;
+use peat_gateway_api_types::statements::{Purpose, statement, vouching_statement};
+use peat_gateway_api_types::{Decision, DeviceEnrollmentForm, EnrollBody, EnrolledView};
 use peat_gateway_cli::credential_files::{self, unusable};
-use peat_gateway_cli::{Call, Exit, Failure, required_org};
-use peat_gateway_cli::{CallError, Client};
+use peat_gateway_cli::{Exit, Failure, read_ca_bundle, required_org};
+use peat_gateway_client::{Client, Error, Request, requests};
 use peat_gateway_cluster::pem;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_identity::DeviceCode;
 use peat_gateway_identity::certificate::prove_possession;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::enrollment::Application;
 use peat_gateway_mesh::identity::SigningKey;
 use peat_gateway_state::ids::PublicKey;
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 use zeroize::Zeroizing;
 
-use super::enrolling::{ASK_DELAY_MAX, ASK_DELAY_MIN, Membership};
+use super::enrolling::{Membership, RETRY_DELAY_MAX, retry_delays};
 
 /// Added to the polling interval when the provider returns `slow_down` (RFC 8628 §3.5).
 const SLOW_DOWN: Duration = Duration::from_secs(5);
@@ -61,113 +58,117 @@ pub(super) struct HttpEnrollment {
 
 impl HttpEnrollment {
     /// Returns whether enrollment waits for a user's approval.
-    pub(super) fn waits_for_person(&self) -> bool {
+    pub(super) fn waits_for_user(&self) -> bool {
         self.device_code
     }
 
     /// Retries until there is a decision. A node whose certificate is still valid renews it without a credential.
-    pub(super) async fn enrol(
+    pub(super) async fn enroll(
         &self,
         app: &str,
         application: &Application,
         device: &SigningKey,
         is_member: bool,
     ) -> Result<Membership, Failure> {
-        let client =
-            Client::new(&self.enroll_url, None, self.ca.as_deref().map(authorities).transpose()?)?;
+        let ca_bundle = self.ca.as_deref().map(read_ca_bundle).transpose()?;
+        let http = peat_gateway_net::builder(ca_bundle)
+            .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
+        // Every attempt needs a new signature, so the client must not retry by itself.
+        let client = Client::builder(&self.enroll_url).http(http).retries(0).build()?;
         let (org, node) = (required_org(self.org.as_deref())?, application.node_id.as_str());
-        let post = |route, body| {
-            Call::new(Method::POST, &["orgs", org, "formations", app, route]).body(body)
-        };
         let key = PublicKey(device.verifying_key().to_bytes());
-        let mut body =
-            json!({"public_key": key.to_string(), "node_id": node, "idp_id": self.provider});
-        let mut pause = ASK_DELAY_MAX;
+        let mut body = EnrollBody {
+            public_key: key.to_string(),
+            node_id: node.to_owned(),
+            idp_id: self.provider.clone(),
+            ..EnrollBody::default()
+        };
+        let mut poll_interval = RETRY_DELAY_MAX;
         if !is_member && self.device_code {
-            let provider = json!({"idp_id": self.provider.as_deref().unwrap_or_default()});
-            let code = persist(&client, || post("device-code", provider.clone())).await?;
-            let code: DeviceCode =
-                serde_json::from_value(code).map_err(|_| lacks("a device code"))?;
+            let form = DeviceEnrollmentForm { idp_id: self.provider.clone().unwrap_or_default() };
+            let code =
+                send_with_retries(&client, || requests::begin_device_enrollment(org, app, &form))
+                    .await?;
             let (page, typed) =
                 (code.verification_uri.escape_debug(), code.user_code.escape_debug());
             eprintln!("To enroll {node}, open {page} and enter {typed}");
-            body["device_code"] = code.device_code.into();
-            pause = Duration::from_secs(code.interval.max(1));
+            body.device_code = Some(code.device_code);
+            poll_interval = Duration::from_secs(code.interval.max(1));
         } else if !is_member {
-            self.add_proof(&mut body, application, &vouching_statement(org, app, &key, node))?;
+            self.add_credential(&mut body, application, &vouching_statement(org, app, &key, node))?;
         }
         let signed_now = || {
-            let (mut body, now) = (body.clone(), unix_ms());
-            let signature = device.sign(statement(Purpose::Enroll, org, app, now, node).as_bytes());
-            body["timestamp_ms"] = now.into();
-            body["signature"] = hex::encode(signature.to_bytes()).into();
-            post("enroll", body)
+            let timestamp_ms = unix_ms();
+            let signed = statement(Purpose::Enroll, org, app, timestamp_ms, node);
+            let signature = hex::encode(device.sign(signed.as_bytes()).to_bytes());
+            requests::enroll(org, app, &EnrollBody { timestamp_ms, signature, ..body.clone() })
         };
         loop {
-            let answer = persist(&client, signed_now).await?;
-            match answer["decision"].as_str() {
-                Some("Pending") => tracing::warn!("enrollment is pending; retrying"),
-                Some("SlowDown") => pause = pause.saturating_add(SLOW_DOWN),
-                _ => return membership(&answer),
+            let response = send_with_retries(&client, signed_now).await?;
+            match response.decision {
+                Decision::Pending => tracing::warn!("enrollment is pending; retrying"),
+                Decision::SlowDown => poll_interval = poll_interval.saturating_add(SLOW_DOWN),
+                Decision::Approved(_) => return membership(response),
             }
-            sleep(pause).await;
+            sleep(poll_interval).await;
         }
     }
 
-    fn add_proof(
+    fn add_credential(
         &self,
-        body: &mut Value,
+        body: &mut EnrollBody,
         application: &Application,
         statement: &str,
     ) -> Result<(), Failure> {
         if let Some(path) = &self.assertion {
-            body["assertion"] = credential_files::assertion(path)?.into();
+            body.assertion = Some(credential_files::assertion(path)?);
         } else if let Some(path) = &self.certificate {
-            body["certificate"] = credential_files::certificates(path)?.into();
+            body.certificate = Some(credential_files::certificates(path)?);
             let path = self.certificate_key.as_ref().unwrap_or(path);
-            let key = pem::private_key(credential_files::text(path)?.as_bytes())
+            let key = pem::parse_private_key(credential_files::text(path)?.as_bytes())
                 .map_err(|why| unusable(path, why))?;
             let signature = prove_possession(&key, statement).map_err(|why| unusable(path, why))?;
-            body["certificate_signature"] = hex::encode(signature).into();
+            body.certificate_signature = Some(hex::encode(signature));
         } else if !application.token.is_empty() {
-            body["token"] = String::from_utf8_lossy(&application.token).into();
+            body.token = Some(String::from_utf8_lossy(&application.token).into_owned());
         }
         Ok(())
     }
 }
 
-/// Retries a call for as long as the gateway is unavailable or overloaded.
-async fn persist(client: &Client, call: impl Fn() -> Call) -> Result<Value, CallError> {
-    let mut delay = ASK_DELAY_MIN;
+/// Retries a request for as long as the gateway is unavailable or overloaded.
+async fn send_with_retries<T: DeserializeOwned>(
+    client: &Client,
+    request: impl Fn() -> Request<T>,
+) -> Result<T, Error> {
+    let mut delays = retry_delays();
     loop {
-        match client.call(call()).await {
+        match client.call(request()).await {
             Err(
-                error @ (CallError::Unreachable { .. }
-                | CallError::Lost { .. }
-                | CallError::Problem { status: 429 | 500.., .. }),
+                error @ (Error::Unreachable { .. }
+                | Error::Lost { .. }
+                | Error::Problem { status: 429 | 500.., .. }),
             ) => {
                 tracing::warn!(%error, "failed to enroll; retrying");
             }
-            decided => return decided.map(|answer| answer.body),
+            result => return result,
         }
-        sleep(delay).await;
-        delay = (delay * 2).min(ASK_DELAY_MAX);
+        sleep(delays.next().unwrap_or(RETRY_DELAY_MAX)).await;
     }
 }
 
-fn membership(answer: &Value) -> Result<Membership, Failure> {
-    let field = |name: &str| answer[name].as_str().unwrap_or_default();
-    let certificate = hex::decode(field("certificate"))
+fn membership(response: EnrolledView) -> Result<Membership, Failure> {
+    let certificate = hex::decode(response.certificate.unwrap_or_default())
         .ok()
         .and_then(|bytes| MeshCertificate::decode(&bytes).ok());
-    let certificate = certificate.ok_or_else(|| lacks("a certificate"))?;
+    let certificate = certificate.ok_or_else(|| missing_field("a certificate"))?;
     let mut secret = Zeroizing::new([0; 32]);
-    hex::decode_to_slice(field("formation_secret"), secret.as_mut_slice())
-        .map_err(|_| lacks("the formation's secret, which this formation doesn't share"))?;
+    hex::decode_to_slice(response.formation_secret.unwrap_or_default(), secret.as_mut_slice())
+        .map_err(|_| missing_field("the formation's secret, which this formation doesn't share"))?;
     Ok((certificate, secret))
 }
 
-fn lacks(what: &str) -> Failure {
+fn missing_field(what: &str) -> Failure {
     Failure::new(
         Exit::Failed,
         format!("could not enroll: the gateway's response is missing {what}"),
