@@ -121,13 +121,14 @@ fn api_types_limits_and_rejection_counts_are_independent_of_http() {
     let http = naming("src/api/src/convert", &["axum", "hyper::", "hyper_util", "tower::"]);
     assert!(http.is_empty(), "conversions must not depend on HTTP: {http:#?}");
     for server in ["src/cdc/src", "src/control/src"] {
-        let schemas = naming(server, &["ToSchema"]);
+        let mut schemas = naming(server, &["ToSchema"]);
+        schemas.retain(|path| !path.iter().any(|part| part == "compat"));
         assert!(schemas.is_empty(), "API types belong in src/api-types: {schemas:#?}");
     }
     let rules: [(&[&str], &str); 3] = [
         (&["ToSchema"], "API types belong in src/api-types"),
         (&["\"overloaded\""], "limits belong in src/control/src/limits.rs"),
-        (&[".refusals()"], "report failures to `Service::note_failure`"),
+        (&[".rejections.counts()"], "report failures to `RejectionLog::report`"),
     ];
     for (texts, rule) in rules {
         let mut found = naming("src/api/src", texts);

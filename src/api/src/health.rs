@@ -28,9 +28,9 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// been stalled for so long that the process should be restarted.
 #[utoipa::path(get, path = "/livez", tag = "health", responses((status = 200, body = HealthView)))]
 async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
-    match api.service.alive() {
+    match api.service.status.check_liveness() {
         Ok(()) => Ok(Json(health_view(Ok(()), Vec::new()))),
-        Err(reason) => Err(Failure(Error::new(Kind::Unavailable, "stuck", reason))),
+        Err(reason) => Err(Failure(Error::new(Kind::Unavailable, "stuck", reason.to_string()))),
     }
 }
 
@@ -54,7 +54,7 @@ impl Api {
         if self.draining.is_cancelled() || self.shutdown.is_cancelled() {
             return Err("the node is draining".to_owned());
         }
-        self.service.ready()
+        self.service.status.check_readiness().map_err(|error| error.to_string())
     }
 }
 

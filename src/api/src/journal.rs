@@ -73,7 +73,7 @@ async fn follow_journal(
     request: ReadRequest<JournalStreamQuery>,
 ) -> Result<Response, Failure> {
     let after = last_event_id(&headers, "a sequence number")?.or(request.parameters.after);
-    let permit = api.service.capacity().streams.take()?;
+    let permit = api.service.capacity.streams.take()?;
     let reply = api.service.follow_journal(&request.call, &org, after).await?;
     let live =
         JournalStream { follower: reply.value, shutdown: api.shutdown.clone(), _permit: permit };

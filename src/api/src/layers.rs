@@ -130,7 +130,7 @@ async fn with_limits(
         if matches!(*method, Method::GET | Method::HEAD) { Effect::Read } else { Effect::Write };
     // Pinned here, so that the large future isn't copied into each future that wraps it.
     let handler = pin!(AssertUnwindSafe(handler).catch_unwind());
-    match api.service.capacity().run(effect, handler).await {
+    match api.service.capacity.run(effect, handler).await {
         Ok(Ok(response)) => response,
         Ok(Err(panic)) => problem::panicked(&*panic),
         Err(error) => Failure(error).into_response(),

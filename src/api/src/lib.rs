@@ -86,10 +86,9 @@ use utoipa_axum::router::OpenApiRouter;
 
 pub use auth::Access;
 pub use page::Ui;
+use peat_gateway_control::Service;
 pub use peat_gateway_control::access::Tokens;
-use peat_gateway_control::audit::accesses;
 use peat_gateway_control::notices::Notices;
-use peat_gateway_control::{Service, refusals};
 pub use proxies::TrustedProxies;
 pub use tls::{CertificateError, ServerCertificate};
 
@@ -164,7 +163,7 @@ pub async fn serve(
     settings: ApiSettings,
     shutdown: CancellationToken,
 ) {
-    let recorder = tokio::spawn(refusals::record(service.clone(), shutdown.clone()));
+    let recorder = tokio::spawn(service.rejections.clone().run(shutdown.clone()));
     let certificate = settings.certificate.clone();
     let router = build(service.clone(), settings, shutdown.clone());
     let drained = CancellationToken::new();
@@ -172,7 +171,7 @@ pub async fn serve(
         connections::serve(listener, certificate, router, Limits::default(), shutdown).await;
         drained.cancel();
     };
-    tokio::join!(serving, accesses::record(service, drained.clone()));
+    tokio::join!(serving, service.access_log.clone().run(drained.clone()));
     if let Err(error) = recorder.await
         && error.is_panic()
     {

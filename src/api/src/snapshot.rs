@@ -44,7 +44,7 @@ async fn get_snapshot(
     State(api): State<Api>,
     request: ReadRequest<()>,
 ) -> Result<Response, Failure> {
-    let permit = api.service.capacity().snapshots.take()?;
+    let permit = api.service.capacity.snapshots.take()?;
     let reply = api.service.save_snapshot(&request.call).await?;
     let index = reply.index;
     let (chunks, body) = mpsc::channel(CHUNKS_AHEAD);

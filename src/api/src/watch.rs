@@ -57,7 +57,7 @@ async fn watch(
     let after = last_event_id(&headers, "a log index")?.or(after);
     let topics = topics.map_or_else(|| query::Topic::ALL.to_vec(), |list| list.0);
     let topics = topics.into_iter().map(topic).collect();
-    let permit = api.service.capacity().watchers.take()?;
+    let permit = api.service.capacity.watchers.take()?;
     let Reply { value: watcher, index } =
         api.service.watch(request.call, Reach { org: org_id, app: None }, topics, after).await?;
     let hello = hello(&api, index).await?;

@@ -137,8 +137,8 @@ fn local_url(bind: Option<&str>, uses_tls: bool) -> String {
 
 /// Reads a CA bundle.
 pub fn read_ca_bundle(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let found = pem::read(file).and_then(|pem| {
-        pem::certificates(&pem).map_err(|why| format!("{}: {why}", file.display()))
+    let found = pem::read_file(file).map_err(|error| error.to_string()).and_then(|pem| {
+        pem::parse_certificates(&pem).map_err(|why| format!("{}: {why}", file.display()))
     });
     found.map_err(|why| Error::Usage(format!("could not use the CA bundle {why}")))
 }

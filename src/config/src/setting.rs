@@ -141,14 +141,14 @@ impl Value for Vec<String> {
 impl Value for Secret {
     const KIND: Kind = Kind::Secret;
     fn parse(text: &str) -> Result<Self, String> {
-        Secret::saved(text).map_err(str::to_owned)
+        Secret::parse(text).map_err(|error| error.to_string())
     }
 }
 
 impl Value for Kek {
     const KIND: Kind = Kind::Secret;
     fn parse(text: &str) -> Result<Self, String> {
-        let key = Secret::saved(text).map_err(str::to_owned)?;
+        let key = Secret::parse(text).map_err(|error| error.to_string())?;
         Kek::parse(key.expose())
             .map_err(|_| "neither 64 hexadecimal digits nor 32 bytes in base64".into())
     }

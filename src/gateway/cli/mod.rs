@@ -109,8 +109,8 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Some(Command::Config(ConfigCommand::Check(flags))) => {
             let config = load(&flags)?;
             // Start logging, to show the warnings that startup would log.
-            start_log(&config)?;
-            serve::check(&config).map_err(refused)?;
+            init_logging(&config)?;
+            serve::check(&config).map_err(invalid_config)?;
             Ok(output::write("the configuration is valid\n")?)
         }
         Some(Command::Completions { shell }) => {
@@ -122,14 +122,14 @@ fn run(cli: Cli) -> Result<(), Failure> {
 }
 
 fn load(flags: &Flags) -> Result<Config, Failure> {
-    Config::load(flags, &Process).map_err(refused)
+    Config::load(flags, &Process).map_err(invalid_config)
 }
 
-fn refused(problems: Problems) -> Failure {
+fn invalid_config(problems: Problems) -> Failure {
     Failure::new(Exit::Configuration, problems.to_string())
 }
 
-fn start_log(config: &Config) -> Result<(), Failure> {
+fn init_logging(config: &Config) -> Result<(), Failure> {
     telemetry::start(&config.log).map_err(|error| Failure::new(Exit::Failed, error.to_string()))
 }
 
@@ -140,7 +140,7 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let config = load(flags)?;
-    start_log(&config)?;
+    init_logging(&config)?;
     let consensus = consensus_runtime()?;
     let handle = consensus.handle().clone();
     let ended = on_threads(node_threads(), async move {

@@ -15,20 +15,20 @@ const KEY: &str = "cluster-id";
 
 impl StatefulSet {
     /// On a new node, determines the initial members. On the leader, records the cluster ID.
-    pub(super) async fn mind_founding(&self, node: &Handle) -> Result<(), String> {
+    pub(super) async fn reconcile_bootstrap(&self, node: &Handle) -> Result<(), String> {
         if leads(node) {
             return self.record_cluster(node).await;
         }
         if node.membership().index > 0 || node.leader().is_some() {
             return Ok(());
         }
-        let founders = self.read_founders().await;
+        let founders = self.read_initial_members().await;
         let unknown = |why| Founders::Nobody(format!("the Kubernetes API: {why}"));
         self.founders.send_replace(founders.clone().unwrap_or_else(unknown));
         founders.map(drop)
     }
 
-    async fn read_founders(&self) -> Result<Founders, String> {
+    async fn read_initial_members(&self) -> Result<Founders, String> {
         let names = self.wanted_pods().await?.names();
         Ok(match self.recorded_cluster().await? {
             None => Founders::Named(names),

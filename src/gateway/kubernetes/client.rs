@@ -38,8 +38,8 @@ impl Client {
         let file = account.join("namespace");
         let namespace = std::fs::read_to_string(&file).map_err(|error| unreadable(&file, error))?;
         let file = account.join("ca.crt");
-        let authorities =
-            pem::certificates(&pem::read(&file)?).map_err(|why| unreadable(&file, why))?;
+        let bundle = pem::read_file(&file).map_err(|error| error.to_string())?;
+        let authorities = pem::parse_certificates(&bundle).map_err(|why| unreadable(&file, why))?;
         let http = reqwest::Client::builder()
             .tls_backend_preconfigured(trust::settings(Some(authorities)))
             // An egress proxy can't reach the API server.
@@ -58,8 +58,8 @@ impl Client {
 
     /// Returns an object, or `None` if it doesn't exist.
     pub(super) async fn find(&self, kind: Kind, name: &str) -> Result<Option<Value>, String> {
-        let answer = self.send(self.http.get(self.url_of(kind, name))).await;
-        answer.map_err(|why| format!("could not get {}/{name}: {why}", kind.plural))
+        let response = self.send(self.http.get(self.url_of(kind, name))).await;
+        response.map_err(|why| format!("could not get {}/{name}: {why}", kind.plural))
     }
 
     /// Returns an object that must exist.
@@ -72,8 +72,8 @@ impl Client {
     pub(super) async fn patch(&self, kind: Kind, name: &str, patch: Value) -> Result<(), String> {
         let request = self.http.patch(self.url_of(kind, name));
         let request = request.header(header::CONTENT_TYPE, "application/merge-patch+json");
-        let answer = self.send(request.body(patch.to_string())).await;
-        answer.map(drop).map_err(|why| format!("could not patch {}/{name}: {why}", kind.plural))
+        let response = self.send(request.body(patch.to_string())).await;
+        response.map(drop).map_err(|why| format!("could not patch {}/{name}: {why}", kind.plural))
     }
 
     fn url_of(&self, Kind { group, plural }: Kind, name: &str) -> String {
@@ -85,9 +85,9 @@ impl Client {
         let token = tokio::fs::read_to_string(&self.token_file).await.map(Zeroizing::new);
         let token = token.map_err(|error| unreadable(&self.token_file, error))?;
         let request = request.bearer_auth(token.trim()).header(header::USER_AGENT, "peat-gateway");
-        let answer = request.send().await.map_err(|error| chain(&error))?;
-        let status = answer.status();
-        let body = answer.json::<Value>().await;
+        let response = request.send().await.map_err(|error| chain(&error))?;
+        let status = response.status();
+        let body = response.json::<Value>().await;
         match status {
             StatusCode::OK => body.map(Some).map_err(|error| chain(&error)),
             StatusCode::NOT_FOUND => Ok(None),

@@ -17,7 +17,7 @@ impl StatefulSet {
     ///
     /// The leader does both, because a former leader whose machine lost power can't remove its own label. The
     /// labels are reconciled on every pass, which also corrects a delayed patch from a former leader.
-    pub(super) async fn mind_label(&self, node: &Handle) -> Result<(), String> {
+    pub(super) async fn reconcile_label(&self, node: &Handle) -> Result<(), String> {
         if !leads(node) {
             return Ok(());
         }

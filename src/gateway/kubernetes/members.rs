@@ -13,17 +13,17 @@ use super::pods::Pods;
 use super::{StatefulSet, leads};
 
 /// Timeout for a member to respond, after which it is considered stopped.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for one membership change, after which the members are checked again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a scaled-down pod tries to leave. After that, it stops and the leader removes its member.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Delay between attempts to leave. Pods that leave concurrently cause each other's requests to be rejected.
-const LEAVE_PAUSE: Duration = Duration::from_millis(200);
+const LEAVE_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 impl StatefulSet {
     /// On the leader, makes the next membership change that the pods require.
-    pub(super) async fn mind_members(&self, node: &Handle) -> Result<(), String> {
+    pub(super) async fn reconcile_members(&self, node: &Handle) -> Result<(), String> {
         if !leads(node) {
             return Ok(());
         }
@@ -39,12 +39,12 @@ impl StatefulSet {
     /// Leaves the cluster if this pod is stopping because of a scale-down. `removed` resolves once it has left.
     ///
     /// Kubernetes stops all surplus pods concurrently, and the remaining pods may not form a quorum without them.
-    pub(crate) async fn leave_if_scaled_away(
+    pub(crate) async fn leave_if_scaled_down(
         &self,
         node: &Handle,
         removed: impl Future<Output = ()>,
     ) {
-        if !self.wanted_pods().await.is_ok_and(|pods| pods.is_scaled_away(&self.pod)) {
+        if !self.wanted_pods().await.is_ok_and(|pods| pods.is_scaled_down(&self.pod)) {
             return;
         }
         let leaving = async {
@@ -56,7 +56,7 @@ impl StatefulSet {
                 if let Err(reason) = left.await {
                     tracing::debug!(reason, "could not leave the cluster yet");
                 }
-                tokio::time::sleep(LEAVE_PAUSE).await;
+                tokio::time::sleep(LEAVE_RETRY_DELAY).await;
             }
         };
         tokio::select! {
@@ -76,7 +76,7 @@ impl StatefulSet {
         // Read the replicas after the members, and make the change conditional on that membership. This way, a
         // newly added pod is never compared against a replica count from before its creation.
         let membership = node.membership().index;
-        let members = node.members(ANSWER_TIMEOUT).await;
+        let members = node.members(STATUS_TIMEOUT).await;
         let pods = self.wanted_pods().await?;
         let Some(order) = decide(&members, &pods) else { return Ok(()) };
         let changed =
@@ -110,6 +110,6 @@ fn removal(
     let sound =
         |stays: &&NodeStatus| stays.voter && stays.reachable && wanted.contains(&stays.name);
     let has_majority = 2 * members.iter().filter(sound).count() > wanted.len();
-    (pods.is_scaled_away(&member.name) && has_majority)
+    (pods.is_scaled_down(&member.name) && has_majority)
         .then_some(MembershipOrder::Remove { node: member.node_id, forced: None })
 }

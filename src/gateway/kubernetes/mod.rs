@@ -58,8 +58,8 @@ impl StatefulSet {
             ));
         }
         let client = Client::new(url, &cluster.kubernetes_account_dir)?;
-        let unasked = Founders::Nobody("the first response from the Kubernetes API".to_owned());
-        Ok(Some(Arc::new(Self { client, name, pod, founders: watch::Sender::new(unasked) })))
+        let pending = Founders::Nobody("the first response from the Kubernetes API".to_owned());
+        Ok(Some(Arc::new(Self { client, name, pod, founders: watch::Sender::new(pending) })))
     }
 
     /// Watches which nodes may bootstrap a new cluster.
@@ -81,12 +81,12 @@ impl StatefulSet {
         if let Err(error) = registry.register(Box::new(failing.clone())) {
             tracing::error!(%error, "failed to register metric; each node needs its own registry");
         }
-        let duties = Reconciler { node: &node, notices, failing };
+        let reconciler = Reconciler { node: &node, notices, failing };
         // The tasks run concurrently, so that a slow membership change never delays the label.
         tokio::join!(
-            duties.repeat("kubernetes_founding", || self.mind_founding(&node)),
-            duties.repeat("kubernetes_members", || self.mind_members(&node)),
-            duties.repeat("kubernetes_label", || self.mind_label(&node)),
+            reconciler.repeat("kubernetes_founding", || self.reconcile_bootstrap(&node)),
+            reconciler.repeat("kubernetes_members", || self.reconcile_members(&node)),
+            reconciler.repeat("kubernetes_label", || self.reconcile_label(&node)),
         );
     }
 }

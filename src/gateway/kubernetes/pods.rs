@@ -18,10 +18,10 @@ impl StatefulSet {
     /// Fetches the currently desired pods from the API server.
     pub(super) async fn wanted_pods(&self) -> Result<Pods<'_>, String> {
         let set = self.client.get(STATEFUL_SET, &self.name).await?;
-        let said = &set["spec"]["replicas"];
+        let value = &set["spec"]["replicas"];
         let replicas =
-            said.as_u64().filter(|replicas| *replicas <= REPLICAS_MAX).ok_or_else(|| {
-                format!("the StatefulSet has {said} replicas; scale it to {REPLICAS_MAX} at most")
+            value.as_u64().filter(|replicas| *replicas <= REPLICAS_MAX).ok_or_else(|| {
+                format!("the StatefulSet has {value} replicas; scale it to {REPLICAS_MAX} at most")
             })?;
         let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
         Ok(Pods { set: &self.name, ordinals: first..first.saturating_add(replicas) })
@@ -36,7 +36,7 @@ impl Pods<'_> {
 
     /// Returns whether the named pod is outside the desired ordinals. Scaling to zero stops the cluster without
     /// removing any member, and members from outside the StatefulSet are left to the operator.
-    pub(super) fn is_scaled_away(&self, name: &str) -> bool {
+    pub(super) fn is_scaled_down(&self, name: &str) -> bool {
         !self.ordinals.is_empty()
             && ordinal(self.set, name).is_some_and(|ordinal| !self.ordinals.contains(&ordinal))
     }

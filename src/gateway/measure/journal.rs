@@ -34,7 +34,7 @@ const DOCUMENTS: usize = 100;
 /// Warm-up time before measurement starts.
 const WARM_UP: Duration = Duration::from_millis(500);
 /// The file that contains the latest load request.
-const ORDER_FILE: &str = "order.json";
+const REQUEST_FILE: &str = "order.json";
 /// Interval for polling the load request file.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -72,7 +72,7 @@ impl Order {
     /// # Errors
     /// The file can't be written.
     pub fn place(&self, directory: &Path) -> std::io::Result<()> {
-        put(&directory.join(ORDER_FILE), self)
+        put(&directory.join(REQUEST_FILE), self)
     }
 
     /// Returns the file to which the leader writes its [`Done`], as JSON.
@@ -91,12 +91,12 @@ fn put(path: &Path, value: &impl Serialize) -> std::io::Result<()> {
 /// Runs load requests while this node is the leader.
 pub(crate) async fn drive(work: LeaderWork, directory: PathBuf) {
     while !work.shutdown.is_cancelled() {
-        let order = std::fs::read(directory.join(ORDER_FILE)).ok();
+        let order = std::fs::read(directory.join(REQUEST_FILE)).ok();
         let order: Option<Order> = order.and_then(|text| serde_json::from_slice(&text).ok());
         if let Some(order) = order
             && !order.result_file(&directory).exists()
         {
-            match carry_out(&work, &order).await {
+            match execute(&work, &order).await {
                 Ok(done) => {
                     if let Err(error) = put(&order.result_file(&directory), &done) {
                         tracing::error!(%error, "failed to write the load result");
@@ -114,7 +114,7 @@ pub(crate) async fn drive(work: LeaderWork, directory: PathBuf) {
 ///
 /// # Errors
 /// The outcome of a batch is unknown, or this node is no longer the leader.
-async fn carry_out(work: &LeaderWork, order: &Order) -> Result<Done, ProposeError> {
+async fn execute(work: &LeaderWork, order: &Order) -> Result<Done, ProposeError> {
     if let Some(changes) = order.changes {
         let failure =
             changes.journal(work, order.number).await.err().map(|error| error.to_string());

@@ -7,7 +7,7 @@ use peat_gateway_state::query;
 use prometheus::{IntGauge, Registry};
 
 /// Certificates that expire within this time are counted.
-const SOON: Duration = Duration::from_secs(7 * 24 * 3600);
+const WARNING_PERIOD: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How often expiring certificates are counted.
 const INTERVAL: Duration = Duration::from_secs(60);
 
@@ -26,7 +26,7 @@ pub(super) async fn watch(registry: &Registry, handle: Handle) {
         let counted = tokio::task::spawn_blocking(move || {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-            query::count_expiring(&handle.local_view(), ms(now), ms(now + SOON))
+            query::count_expiring(&handle.local_view(), ms(now), ms(now + WARNING_PERIOD))
         });
         match counted.await {
             Ok(Ok(count)) => gauge.set(i64::try_from(count).unwrap_or(i64::MAX)),

@@ -48,9 +48,9 @@ pub(super) fn certificate(config: &Config) -> Result<Option<ServerCertificate>, 
     let (Some(cert), Some(key)) = (tls_cert, tls_key) else {
         return Ok(None);
     };
-    ServerCertificate::load(cert.clone(), key.clone(), config.identity.client_certificates)
+    ServerCertificate::from_files(cert.clone(), key.clone(), config.identity.client_certificates)
         .map(Some)
-        .map_err(ServeError::Certificate)
+        .map_err(|error| ServeError::Certificate(error.to_string()))
 }
 
 /// Warns at startup that plain HTTP from remote clients is either rejected or open to eavesdropping.

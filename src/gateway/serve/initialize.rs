@@ -24,7 +24,7 @@ const JOURNAL_RETENTION: Duration = Duration::from_secs(3600);
 /// Timeout for the members of a new cluster to report which versions they support.
 const VERSIONS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before the members' versions are requested again.
-const VERSIONS_PAUSE: Duration = Duration::from_millis(100);
+const VERSIONS_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Delay before an unavailable key provider is retried.
 const PROVIDER_RETRY_DELAY: Duration = Duration::from_secs(2);
 
@@ -65,7 +65,7 @@ pub(super) async fn initialize(
     let command = Command::InitializeCluster(InitializeCluster { term, settings });
     match work.propose(command).await {
         Ok(committed) => match committed.outcome {
-            Outcome::Refused(refusal) => Err(refusal.detail),
+            Outcome::Refused(rejection) => Err(rejection.detail),
             _ => {
                 info!("initialized the cluster");
                 Ok(())
@@ -81,15 +81,15 @@ pub(super) async fn initialize(
 /// A member that doesn't respond in time is assumed to support only the oldest version, because the version
 /// can be raised at any time but never lowered.
 async fn first_version(handle: &Handle) -> u16 {
-    let asked = Instant::now();
+    let started = Instant::now();
     loop {
         match handle.common_version(VERSIONS_TIMEOUT).await {
             Ok(version) => return version,
-            Err(reason) if asked.elapsed() >= VERSIONS_TIMEOUT => {
-                warn!(reason, "initializing the cluster at version {FIRST_VERSION}");
+            Err(reason) if started.elapsed() >= VERSIONS_TIMEOUT => {
+                warn!(%reason, "initializing the cluster at version {FIRST_VERSION}");
                 return FIRST_VERSION;
             }
-            Err(_) => tokio::time::sleep(VERSIONS_PAUSE).await,
+            Err(_) => tokio::time::sleep(VERSIONS_RETRY_DELAY).await,
         }
     }
 }

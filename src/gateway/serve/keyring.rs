@@ -33,7 +33,7 @@ pub(super) fn open(config: &Config) -> Result<Keyring, ServeError> {
     let mut sources = Vec::new();
     if keys.provider() == "local" && keys.kek.is_none() {
         // Configuration validation has already rejected this case for a multi-node cluster.
-        sources.push(KeySource::Local(make_own(&own_file)?));
+        sources.push(KeySource::Local(generate_local_key(&own_file)?));
     }
     let mut local = keys.kek.iter().chain(&keys.kek_previous).cloned().collect::<Vec<_>>();
     if own_file.exists() {
@@ -64,7 +64,7 @@ pub(super) fn check(config: &Config) -> Result<(), ServeError> {
 }
 
 /// Reads the key from the data directory, or generates it there.
-fn make_own(path: &Path) -> Result<Kek, ServeError> {
+fn generate_local_key(path: &Path) -> Result<Kek, ServeError> {
     let (kek, made) = Kek::load_or_create(path)?;
     warn!(
         path = %path.display(),

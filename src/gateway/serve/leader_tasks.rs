@@ -5,7 +5,6 @@ use std::time::Duration;
 use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_config::Config;
 use peat_gateway_control::Service;
-use peat_gateway_control::audit::forwarder;
 use peat_gateway_control::notices::Notices;
 use peat_gateway_leader::LeaderWork;
 
@@ -38,7 +37,7 @@ impl LeaderTasks {
             if held::released(&work.handle, &notices, &work.shutdown).await {
                 tokio::join!(
                     work.shutdown.run_until_cancelled(service.sign_regularly(checkpoint_interval)),
-                    forwarder::run(work.clone(), service.clone(), sinks, notices.clone()),
+                    service.audit_forwarding.clone().run(work.clone(), sinks, notices.clone()),
                 );
             }
         };

@@ -10,7 +10,7 @@ struct Writes {
     handle: Handle,
     under_way: IntGauge,
     waiting: IntGauge,
-    refused: IntCounterVec,
+    rejected: IntCounterVec,
 }
 
 /// Registers this node's metrics. Each node needs its own registry.
@@ -22,7 +22,7 @@ pub(super) fn register(registry: &Registry, handle: &Handle) {
         handle: handle.clone(),
         under_way: gauge("peat_writes_under_way", "In-flight client writes on this node"),
         waiting: gauge("peat_writes_waiting", "Queued client writes waiting to be proposed"),
-        refused: IntCounterVec::new(
+        rejected: IntCounterVec::new(
             Opts::new(
                 "peat_writes_refused_total",
                 "Client writes rejected before being proposed, by reason: the organization's queue is full (share), \
@@ -39,7 +39,7 @@ pub(super) fn register(registry: &Registry, handle: &Handle) {
 
 impl Collector for Writes {
     fn desc(&self) -> Vec<&Desc> {
-        [self.under_way.desc(), self.waiting.desc(), self.refused.desc()].concat()
+        [self.under_way.desc(), self.waiting.desc(), self.rejected.desc()].concat()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -51,9 +51,9 @@ impl Collector for Writes {
             [("share", refused_share), ("full", refused_full), ("lag", refused_lag)]
         {
             // The node's counts are monotonic, so the counter can be advanced by the difference.
-            let counter = self.refused.with_label_values(&[reason]);
+            let counter = self.rejected.with_label_values(&[reason]);
             counter.inc_by(count.saturating_sub(counter.get()));
         }
-        [self.under_way.collect(), self.waiting.collect(), self.refused.collect()].concat()
+        [self.under_way.collect(), self.waiting.collect(), self.rejected.collect()].concat()
     }
 }

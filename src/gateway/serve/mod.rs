@@ -146,9 +146,9 @@ where
     info!(node_id = %handle.node_id(), bind = %config.gateway.bind, "node started");
     let keyring = match open_keyring(&config, &node).await {
         Ok(keyring) => keyring,
-        Err(refused) => {
+        Err(error) => {
             node.abandon().await;
-            return Err(refused);
+            return Err(error);
         }
     };
 
@@ -176,10 +176,10 @@ where
     });
     let backups = backup::start(&config, &handle, &registry);
     let observer = observer(&config, &registry, &service, notices.clone())?;
-    let _respondent = peer_queries::start(&handle, &api_settings, &backups, &observer);
+    let _peer_query_handler = peer_queries::start(&handle, &api_settings, &backups, &observer);
     let completeness = completeness::watch(service.clone(), registry.clone(), notices.clone());
     let _completeness = AbortOnDropHandle::new(tokio::spawn(completeness));
-    let _flow = AbortOnDropHandle::new(tokio::spawn(service.clone().record_flow()));
+    let _flow = AbortOnDropHandle::new(tokio::spawn(service.flow.clone().run_sampler()));
     let reload = Reload::new(&config, &handle, &api_settings);
     let reload = reload.run(Duration::from_millis(config.gateway.reload_check_ms));
     let _reload = AbortOnDropHandle::new(tokio::spawn(reload));
@@ -190,8 +190,8 @@ where
     let sink_watch = sink_watch::watch(registry.clone(), notices.clone(), handle.clone());
     let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
-    let chores = leader_tasks::LeaderTasks::new(&config, &service, &notices);
-    let providers = service.clone();
+    let tasks = leader_tasks::LeaderTasks::new(&config, &service, &notices);
+    let providers = service.providers.clone();
     let leadership = Leadership {
         handle: handle.clone(),
         keyring: keyring.clone(),
@@ -211,12 +211,12 @@ where
                 }
             };
             let rewrap = peat_gateway_control::rewrap::run(work.clone());
-            let chores = chores.clone().run(work.clone());
-            let configured = Box::pin(providers.clone().store_configured_provider());
+            let tasks = tasks.clone().run(work.clone());
+            let configured = Box::pin(providers.clone().store_configured());
             let configured = work.shutdown.clone().run_until_cancelled_owned(configured);
             let more = more(work);
             async move {
-                tokio::join!(outside, rewrap, chores, configured, more);
+                tokio::join!(outside, rewrap, tasks, configured, more);
             }
         },
     };
@@ -327,9 +327,9 @@ fn cluster_config(config: &Config, stateful_set: Option<&StatefulSet>) -> Cluste
             orchestrator: stateful_set.map(StatefulSet::founders),
         },
         writes: WriteLimits {
-            under_way_max: places(cluster.writes_under_way_max),
-            waiting_per_organization_max: places(cluster.writes_waiting_per_org_max),
-            waiting_max: places(cluster.writes_waiting_max),
+            under_way_max: permits(cluster.writes_under_way_max),
+            waiting_per_organization_max: permits(cluster.writes_waiting_per_org_max),
+            waiting_max: permits(cluster.writes_waiting_max),
             apply_lag_max: cluster.apply_lag_entries_max,
         },
     }
@@ -350,7 +350,7 @@ fn storage_limits(storage: &config::Storage) -> StorageLimits {
     }
 }
 
-fn places(number: u64) -> usize {
+fn permits(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 

@@ -9,7 +9,7 @@ use peat_gateway_control::backup::{BackupControl, Backups};
 use peat_gateway_control::vitals::{Question, Vitals};
 use peat_gateway_observer::{Gaps, Observer, Peers};
 
-struct ThisNode {
+struct LocalQueryHandler {
     handle: Handle,
     started: Instant,
     certificate: Option<ServerCertificate>,
@@ -26,7 +26,7 @@ pub(super) fn start(
     backups: &Backups,
     observer: &Observer,
 ) -> Arc<dyn Respondent> {
-    let respondent: Arc<dyn Respondent> = Arc::new(ThisNode {
+    let handler: Arc<dyn Respondent> = Arc::new(LocalQueryHandler {
         handle: handle.clone(),
         started: Instant::now(),
         certificate: api.certificate.clone(),
@@ -35,13 +35,13 @@ pub(super) fn start(
         gaps: observer.metrics.gaps.clone(),
         peers: observer.peers.clone(),
     });
-    handle.respond_with(&respondent);
-    respondent
+    handle.respond_with(&handler);
+    handler
 }
 
-impl Respondent for ThisNode {
-    fn answer(&self, question: &str) -> Option<String> {
-        match serde_json::from_str(question).ok()? {
+impl Respondent for LocalQueryHandler {
+    fn answer(&self, query: &str) -> Option<String> {
+        match serde_json::from_str(query).ok()? {
             Question::Vitals => return serde_json::to_string(&self.vitals()).ok(),
             Question::Completeness => {
                 return serde_json::to_string(&self.gaps.report(&self.peers)).ok();
@@ -56,7 +56,7 @@ impl Respondent for ThisNode {
     }
 }
 
-impl ThisNode {
+impl LocalQueryHandler {
     fn vitals(&self) -> Vitals {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let unix_ms = |time: SystemTime| ms(time.duration_since(UNIX_EPOCH).unwrap_or_default());

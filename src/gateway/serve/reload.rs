@@ -10,6 +10,7 @@
 //! A file is reported as invalid only after two consecutive failed checks, because related files are never
 //! replaced at the same instant.
 
+use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -27,7 +28,7 @@ use zeroize::Zeroizing;
 /// Maximum size of a token file in bytes. A larger file is rejected.
 const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;
 /// Delay between the two checks after SIGHUP that are needed to report a file as invalid.
-const SECOND_LOOK: Duration = Duration::from_millis(100);
+const RECHECK_DELAY: Duration = Duration::from_millis(100);
 
 /// Certificates or tokens whose files are watched.
 #[derive(Clone)]
@@ -50,13 +51,12 @@ impl Watched {
     }
 
     /// Reloads the files; returns `false` if nothing changed.
-    async fn look(&self) -> Result<bool, String> {
+    async fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
         match self {
-            Watched::PeerCertificates(handle) => handle.reload_peer_certificates().await,
+            Watched::PeerCertificates(handle) => Ok(handle.reload_peer_tls().await?),
             Watched::ApiCertificate(certificate) => {
                 let certificate = certificate.clone();
-                let reloading = tokio::task::spawn_blocking(move || certificate.reload());
-                reloading.await.unwrap_or_else(|error| Err(error.to_string()))
+                Ok(tokio::task::spawn_blocking(move || certificate.reload_files()).await??)
             }
             Watched::AdminToken(path, tokens) => {
                 let text = read(path).await?;
@@ -81,7 +81,7 @@ async fn read(path: &Path) -> Result<Secret, String> {
     }
     let bytes = Zeroizing::new(tokio::fs::read(path).await.map_err(failed)?);
     let text = decode(&bytes).map(Zeroizing::new).map_err(failed)?;
-    Secret::saved(&text).map_err(|why| format!("{}: the secret is {why}", path.display()))
+    Secret::parse(&text).map_err(|why| format!("{}: the secret is {why}", path.display()))
 }
 
 /// Watches this node's files.
@@ -92,7 +92,7 @@ pub(super) struct Reload {
     api_certificate: Option<ServerCertificate>,
     problems: Notices,
     reloads: IntCounterVec,
-    refused: IntGaugeVec,
+    invalid: IntGaugeVec,
     peer_expiry: IntGauge,
     api_expiry: IntGauge,
 }
@@ -128,7 +128,7 @@ impl Reload {
                 &["what", "result"],
             )
             .expect("the names are valid"),
-            refused: IntGaugeVec::new(
+            invalid: IntGaugeVec::new(
                 Opts::new(
                     "peat_file_refused",
                     "1 while a certificate or token file is unusable and the previous version is still in use",
@@ -153,15 +153,15 @@ impl Reload {
 
     fn register(&self, registry: &Registry) {
         for (watched, _) in &self.watched {
-            self.refused.with_label_values(&[watched.name()]).set(0);
+            self.invalid.with_label_values(&[watched.name()]).set(0);
             for result in ["done", "refused"] {
                 self.reloads.with_label_values(&[watched.name(), result]).inc_by(0);
             }
         }
-        self.show_expiry();
+        self.update_expiry_metrics();
         let collectors: [Box<dyn prometheus::core::Collector>; 4] = [
             Box::new(self.reloads.clone()),
-            Box::new(self.refused.clone()),
+            Box::new(self.invalid.clone()),
             Box::new(self.peer_expiry.clone()),
             Box::new(self.api_expiry.clone()),
         ];
@@ -185,25 +185,25 @@ impl Reload {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                _ = ticks.tick() => self.look().await,
+                _ = ticks.tick() => self.reload().await,
                 _ = hangup.recv() => {
                     info!("SIGHUP: reloading certificates and tokens");
-                    self.look().await;
-                    tokio::time::sleep(SECOND_LOOK).await;
-                    self.look().await;
+                    self.reload().await;
+                    tokio::time::sleep(RECHECK_DELAY).await;
+                    self.reload().await;
                 }
             }
         }
     }
 
-    async fn look(&mut self) {
+    async fn reload(&mut self) {
         for number in 0..self.watched.len() {
             let (watched, before) = self.watched[number].clone();
-            let found = watched.look().await;
+            let found = watched.reload().await.map_err(|error| error.to_string());
             self.watched[number].1 = found.as_ref().err().cloned();
             self.note(watched.name(), found, before.is_some());
         }
-        self.show_expiry();
+        self.update_expiry_metrics();
     }
 
     fn note(&self, what: &'static str, found: Result<bool, String>, bad_before: bool) {
@@ -212,14 +212,14 @@ impl Reload {
                 if self.problems.note(what, None) && !changed {
                     info!(what, "the file was reverted to the version in use");
                 }
-                self.refused.with_label_values(&[what]).set(0);
+                self.invalid.with_label_values(&[what]).set(0);
                 if changed {
                     info!(what, "reloaded file");
                     self.reloads.with_label_values(&[what, "done"]).inc();
                 }
             }
             Err(reason) if bad_before => {
-                self.refused.with_label_values(&[what]).set(1);
+                self.invalid.with_label_values(&[what]).set(1);
                 let problem = format!("{reason}; keeping the previous version. Fix the file");
                 if self.problems.note(what, Some(problem)) {
                     error!(what, reason, "failed to reload file; keeping the previous version");
@@ -231,7 +231,7 @@ impl Reload {
         }
     }
 
-    fn show_expiry(&self) {
+    fn update_expiry_metrics(&self) {
         self.peer_expiry.set(seconds(self.handle.peer_certificate_expires()));
         self.api_expiry.set(seconds(self.api_certificate.as_ref().map(ServerCertificate::expires)));
     }
@@ -254,19 +254,19 @@ mod tests {
         let tokens = Tokens::new(["the-first-token-of-all"]);
         let watched = Watched::AdminToken(path.clone(), tokens);
         let write = |text: &str| std::fs::write(&path, text).unwrap();
-        assert!(watched.look().await.is_err(), "there is no file");
+        assert!(watched.reload().await.is_err(), "there is no file");
         write("the-first-token-of-all\n");
-        assert_eq!(watched.look().await, Ok(false));
+        assert!(!watched.reload().await.unwrap());
         write("the-first-token-of-all\nanother-token-of-all\n");
-        assert_eq!(watched.look().await, Ok(true));
+        assert!(watched.reload().await.unwrap());
         write("\u{feff}the-first-token-of-all \r\n\r\nanother-token-of-all\r\n");
-        assert_eq!(watched.look().await, Ok(false), "an editor saved the same tokens");
+        assert!(!watched.reload().await.unwrap(), "an editor saved the same tokens");
         for bad in ["", "\n", "short", "another-token-of-all\nshort", "'another-token-of-all'"] {
             write(bad);
-            let refused = watched.look().await.expect_err(bad);
-            assert!(!refused.contains("token-of"), "{refused}");
+            let invalid = watched.reload().await.expect_err(bad).to_string();
+            assert!(!invalid.contains("token-of"), "{invalid}");
         }
         write("another-token-of-all");
-        assert_eq!(watched.look().await, Ok(true));
+        assert!(watched.reload().await.unwrap());
     }
 }

@@ -17,7 +17,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const FAILING_NOTICE_MS: u64 = 300_000;
 
 /// A sink, its cursor, and the head of its organization's journal.
-type Seen = (Sink, Cursor, u64);
+type SinkSample = (Sink, Cursor, u64);
 
 /// Keeps metrics and notices up to date for as long as it is polled.
 pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) {
@@ -40,7 +40,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
         "Dead letters of a sink: rejected events, and the events that they block",
         &["org", "sink"],
     );
-    let labels = |(sink, cursor, _): &Seen| {
+    let labels = |(sink, cursor, _): &SinkSample| {
         [sink.org_id.as_str(), sink.sink_id.as_str(), SinkState::of(sink, cursor).word()]
             .map(str::to_owned)
     };
@@ -75,7 +75,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
     }
 }
 
-fn read(view: &dyn Reader) -> Result<Vec<Seen>, ReadError> {
+fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
     let seen = |sink: Sink| {
         let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
         let head = query::journal_bounds(view, &sink.org_id)?.last;

@@ -50,25 +50,29 @@ pub(super) async fn announce(draining: &CancellationToken, lead: Duration) {
     tokio::time::sleep(lead).await;
 }
 
-/// Stops everything in order. `hand_on` is whether the node is healthy enough to transfer leadership and
+/// Stops everything in order. `transfer_leadership` is whether the node is healthy enough to transfer leadership and
 /// stop cleanly; otherwise it is abandoned.
 ///
 /// # Errors
 /// The leader tasks didn't stop, or one panicked.
-pub(super) async fn end(node: Node, running: Running, hand_on: bool) -> Result<(), ServeError> {
+pub(super) async fn end(
+    node: Node,
+    running: Running,
+    transfer_leadership: bool,
+) -> Result<(), ServeError> {
     running.leadership_shutdown.cancel();
     let leader_work = running.leadership.await;
-    if hand_on {
+    if transfer_leadership {
         // Transfer leadership before HTTP drains, so that in-flight requests are retried on the new leader
         // while this node is still serving.
         node.hand_on_leadership().await;
     }
     running.http_shutdown.cancel();
     drain(running.http).await;
-    match hand_on {
+    match transfer_leadership {
         true => {
             if let Some(set) = running.stateful_set {
-                Box::pin(set.leave_if_scaled_away(&node.handle(), node.removed())).await;
+                Box::pin(set.leave_if_scaled_down(&node.handle(), node.removed())).await;
             }
             node.stop().await;
             info!("the node has stopped");

@@ -160,7 +160,7 @@ async fn export_audit(
 ) -> Result<Response, Failure> {
     let (org, (search, AuditFormatQuery { format })) = (path.org_id.as_deref(), request.parameters);
     let (search, format) = (parse_search(search)?, format.unwrap_or(ExportFormat::Jsonl));
-    let permit = api.service.capacity().streams.take()?;
+    let permit = api.service.capacity.streams.take()?;
     let Reply { value: export, index } =
         api.service.export_audit(&request.call, org, search).await?;
     let parts = stream::try_unfold((export, permit), move |(mut export, permit)| async move {

@@ -17,8 +17,6 @@ use peat_gateway_state::record::{AuditAction, AuditDetail};
 use peat_gateway_state::{Actor, Command, Reader, codec, query};
 use tokio_util::sync::CancellationToken;
 
-#[doc(hidden)]
-pub use crate::compat::run_access_log as record;
 use crate::store::Store;
 use crate::{Call, Error};
 

@@ -22,8 +22,6 @@ use serde_json::json;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::forwarding::AuditForwarding;
-#[doc(hidden)]
-pub use crate::compat::run_forwarder as run;
 use crate::notices::Notices;
 
 /// Minimum interval between polls for new entries, and the initial retry delay.

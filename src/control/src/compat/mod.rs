@@ -28,15 +28,12 @@ mod organizations;
 mod providers;
 
 use peat_gateway_api_types as api_types;
-use peat_gateway_cdc::sinks::NodeSettings;
-use peat_gateway_leader::LeaderWork;
 use tokio_util::sync::CancellationToken;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::Service;
 use crate::limits::Capacity;
-use crate::notices::Notices;
 use crate::sinks::status::SinkStatus;
 
 impl Service {
@@ -69,21 +66,6 @@ impl Service {
 #[doc(hidden)]
 pub async fn run_rejection_log(service: Service, shutdown: CancellationToken) {
     service.rejections.clone().run(shutdown).await;
-}
-
-#[doc(hidden)]
-pub async fn run_access_log(service: Service, drained: CancellationToken) {
-    service.access_log.clone().run(drained).await;
-}
-
-#[doc(hidden)]
-pub async fn run_forwarder(
-    work: LeaderWork,
-    service: Service,
-    node: NodeSettings,
-    notices: Notices,
-) {
-    service.audit_forwarding.clone().run(work, node, notices).await;
 }
 
 impl PartialSchema for SinkStatus {

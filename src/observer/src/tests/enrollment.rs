@@ -13,7 +13,7 @@ use peat_gateway_control::enrollment::tokens::NewToken;
 use peat_gateway_control::enrollment::{Admission, Applicant};
 use peat_gateway_control::formations::NewFormation;
 use peat_gateway_control::memory::Memory;
-use peat_gateway_control::{Call, Caller, Error, Kind, Service, Settings, refusals};
+use peat_gateway_control::{Call, Caller, Error, Kind, Service, Settings};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Kek, Keyring};
 use peat_gateway_mesh::admission::Enroll as _;
@@ -216,7 +216,7 @@ async fn repeated_invalid_requests_are_rate_limited_and_audited() {
 
     let stopped = CancellationToken::new();
     stopped.cancel();
-    refusals::record(gateway.service.clone(), stopped).await;
+    gateway.service.rejections.clone().run(stopped).await;
     let written =
         gateway.service.audit(&call(), None, Default::default(), 100).await.unwrap().value.entries;
     let counts: BTreeMap<_, _> = written
