@@ -86,7 +86,7 @@ pub(crate) fn inject(bug: Option<Bug>) {
 
 /// Whether the bug is injected on this thread.
 #[cfg(test)]
-pub fn planted(bug: Bug) -> bool {
+pub fn is_injected(bug: Bug) -> bool {
     INJECTED.get() == Some(bug)
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn apply(
     at: &EntryPosition,
     envelope: &[u8],
 ) -> Result<Applied, ApplyError> {
-    let claimed = planted(Bug::OldEpochAccepted).then(|| fence_of(envelope)).flatten();
+    let claimed = is_injected(Bug::OldEpochAccepted).then(|| fence_of(envelope)).flatten();
     let newest = query::epoch(rows)?;
     let (Some(Fence { term, epoch: Some(epoch) }), Some(newest)) = (claimed, newest) else {
         return peat_gateway_state::apply(rows, at, envelope);
@@ -119,7 +119,7 @@ pub(crate) fn apply(
 
 /// Returns the fence of a command that appends changes or commits cursors.
 fn fence_of(envelope: &[u8]) -> Option<Fence> {
-    match codec::decode::<Envelope>(envelope).ok()?.command {
+    match codec::decode_exact::<Envelope>(envelope).ok()?.command {
         Command::AppendChanges(work) => Some(work.fence),
         Command::CommitCursors(work) => Some(work.fence),
         _ => None,
@@ -134,11 +134,11 @@ pub(crate) fn drops_row(space: Space, row: &Option<Vec<u8>>) -> bool {
     match space {
         Space::Audit => {
             let is_selected = row.last().is_some_and(|byte| byte % ONE_OF == 7);
-            is_selected && planted(Bug::AuditEntryLeftOut)
+            is_selected && is_injected(Bug::AuditEntryLeftOut)
         }
         Space::EnrollmentToken => {
             let used = |token: EnrollmentToken| token.uses > 0;
-            planted(Bug::TokenUseForgotten) && codec::decode(row).is_ok_and(used)
+            is_injected(Bug::TokenUseForgotten) && codec::decode_exact(row).is_ok_and(used)
         }
         _ => false,
     }
@@ -160,7 +160,7 @@ pub(crate) fn unhash(
 /// Returns the row families that a snapshot contains. [`Bug::SnapshotIncomplete`] omits the last one.
 pub(crate) fn snapshot_families() -> &'static [Family] {
     let all = Family::ALL.len();
-    &Family::ALL[..all - usize::from(planted(Bug::SnapshotIncomplete))]
+    &Family::ALL[..all - usize::from(is_injected(Bug::SnapshotIncomplete))]
 }
 
 /// Maximum number of appends queued for [`ack_when_sent`]. Further appends are not acknowledged.

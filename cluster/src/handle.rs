@@ -14,12 +14,12 @@ use crate::error::{
     CommonVersionError, LivenessError, PeerTlsError, ProposeError, RaiseError, ReadIndexError,
     ReadinessError,
 };
-use crate::membership::{MembershipChanged, MembershipError, MembershipOrder, MembershipView};
+use crate::membership::{MembershipChanged, MembershipError, MembershipCommand, MembershipView};
 use crate::node::membership::membership_view;
 use crate::node::membership::request::{Operation, Request};
 use crate::node::monitor::watchdog;
 use crate::node::parts::Parts;
-use crate::node::peer_query::{MemberAnswer, Respondent};
+use crate::node::peer_query::{MemberResponse, PeerQueryHandler};
 use crate::node::read::view::read;
 use crate::node::status;
 use crate::node::write::fairness::WriteCounts;
@@ -28,7 +28,7 @@ use crate::store::tap_changes::KeyDepth;
 
 pub use crate::node::monitor::checks::NodeHealth;
 pub use crate::request::{Committed, Consistency};
-pub use crate::status::{Leadership, NodeStatus, NodeVersions, Raised, Role, Upgrade};
+pub use crate::status::{Leadership, NodeStatus, NodeVersions, VersionRaised, Role, Upgrade};
 pub use crate::store::changes::Changes;
 pub use crate::store::{StorageCounts, View};
 
@@ -224,7 +224,7 @@ impl Handle {
         actor: Actor,
         without: Vec<NodeId>,
         timeout: Duration,
-    ) -> Result<Raised, RaiseError> {
+    ) -> Result<VersionRaised, RaiseError> {
         self.parts.upgrader().raise_version(actor, without, timeout).await
     }
 
@@ -238,7 +238,7 @@ impl Handle {
     /// See [`MembershipError`].
     pub async fn change_members(
         &self,
-        command: MembershipOrder,
+        command: MembershipCommand,
         actor: Actor,
         expected: Option<u64>,
         timeout: Duration,
@@ -271,7 +271,7 @@ impl Handle {
     ///
     /// # Errors
     /// Rejected if this node already belongs to a cluster; unavailable if other nodes are still missing.
-    pub async fn found(&self, timeout: Duration) -> Result<(), MembershipError> {
+    pub async fn bootstrap(&self, timeout: Duration) -> Result<(), MembershipError> {
         self.parts.bootstrapper().bootstrap_on_request(timeout).await
     }
 
@@ -317,17 +317,17 @@ impl Handle {
             .collect()
     }
 
-    /// Registers this node's handler for [`Handle::survey`] queries. The node holds a weak reference, so the
+    /// Registers this node's handler for [`Handle::query_members`] queries. The node holds a weak reference, so the
     /// caller must keep `handler` alive. Only the first call has an effect.
-    pub fn respond_with(&self, handler: &Arc<dyn Respondent>) {
+    pub fn set_query_handler(&self, handler: &Arc<dyn PeerQueryHandler>) {
         self.parts.peer_queries.respond_with(handler);
     }
 
-    /// Sends a query to the [`Respondent`] of every member in parallel, including this node. Requires neither
+    /// Sends a query to the [`PeerQueryHandler`] of every member in parallel, including this node. Requires neither
     /// a leader nor a quorum.
     ///
     /// Dropping the future discards the responses; a handler that has already started runs to completion.
-    pub async fn survey(&self, query: &str, timeout: Duration) -> Vec<MemberAnswer> {
+    pub async fn query_members(&self, query: &str, timeout: Duration) -> Vec<MemberResponse> {
         self.parts.peer_queries.query_all(&self.parts.core, query, timeout).await
     }
 }

@@ -70,14 +70,14 @@ pub use error::{
 };
 pub use handle::{
     Changes, Committed, Consistency, Handle, Leadership, NodeHealth, NodeStatus, NodeVersions,
-    Raised, Role, StorageCounts, Upgrade, View,
+    VersionRaised, Role, StorageCounts, Upgrade, View,
 };
 pub use health::{Alarm, AlarmCode};
 pub use membership::{
-    Departure, Founders, MembershipChanged, MembershipConfig, MembershipError, MembershipOrder,
+    Departure, InitialMembers, MembershipChanged, MembershipConfig, MembershipError, MembershipCommand,
     MembershipView,
 };
-pub use node::peer_query::{MemberAnswer, Respondent};
+pub use node::peer_query::{MemberResponse, PeerQueryHandler};
 pub use node::{Node, WriteCounts};
 pub use store::tap::Tap;
 pub use store::tap_changes::{KeyDepth, Touched};

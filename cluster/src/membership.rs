@@ -10,7 +10,7 @@
 //! ([`MembershipView::index`]) is rejected once a newer membership exists. See ADR 0006.
 
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::outcome::{Refusal, RefusalKind};
+use peat_gateway_state::outcome::{Rejection, RejectionKind};
 use peat_gateway_state::record::RemovedNode;
 use std::time::Duration;
 use thiserror::Error;
@@ -30,7 +30,7 @@ pub struct MembershipConfig {
     pub discover: Vec<String>,
     /// With `discover`: the number of initial members. All of them must report that they are new.
     pub expect: usize,
-    /// A new node waits for [`crate::Handle::found`], [`crate::Handle::join`], or to be added.
+    /// A new node waits for [`crate::Handle::bootstrap`], [`crate::Handle::join`], or to be added.
     pub wait: bool,
     /// The leader promotes learners that have caught up.
     pub auto_promote: bool,
@@ -39,12 +39,12 @@ pub struct MembershipConfig {
     /// Set if an orchestrator runs the nodes. It determines the initial members in place of `expect`. An
     /// orchestrated node is ready only once it is a voter, and starts as a new node if its data directory
     /// belongs to a removed one.
-    pub orchestrator: Option<watch::Receiver<Founders>>,
+    pub orchestrator: Option<watch::Receiver<InitialMembers>>,
 }
 
 /// Which new nodes an orchestrator allows to bootstrap a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Founders {
+pub enum InitialMembers {
     /// All of the nodes with these names. The first one initiates the bootstrap.
     Named(Vec<String>),
     /// Bootstrapping is currently not allowed. The text completes "bootstrap is waiting for".
@@ -68,7 +68,7 @@ impl Default for MembershipConfig {
 
 /// A membership change or leadership transfer, for [`crate::Handle::change_members`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MembershipOrder {
+pub enum MembershipCommand {
     /// Add the node that is waiting at an address as a learner.
     Add {
         /// `host:port` of its peer listener.
@@ -113,7 +113,7 @@ pub struct MembershipChanged {
 pub enum MembershipError {
     /// No effect: the request violates a rule or conflicts with the current membership.
     #[error("{}", .0.detail)]
-    Refused(Refusal),
+    Refused(Rejection),
     /// No effect: the caller may retry.
     #[error("could not change the membership: {0}")]
     Unavailable(String),
@@ -123,8 +123,8 @@ pub enum MembershipError {
 }
 
 impl MembershipError {
-    pub(crate) fn rejected(kind: RefusalKind, code: &str, detail: impl Into<String>) -> Self {
-        Self::Refused(Refusal::new(kind, code, detail))
+    pub(crate) fn rejected(kind: RejectionKind, code: &str, detail: impl Into<String>) -> Self {
+        Self::Refused(Rejection::new(kind, code, detail))
     }
 }
 

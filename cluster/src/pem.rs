@@ -202,7 +202,7 @@ pub fn parse_private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, ParseErro
 
 /// Returns the chain with the certificate that matches `key` first, as TLS requires. Some CAs write the
 /// chain in reverse order. A chain without that certificate is returned unchanged.
-pub fn key_owner_first(
+pub fn leaf_first(
     mut chain: Vec<CertificateDer<'static>>,
     key: &PrivateKeyDer<'_>,
 ) -> Vec<CertificateDer<'static>> {
@@ -365,10 +365,10 @@ mod tests {
         let ((own, key), (other, _)) = (pair(), pair());
         let chain = parse_certificates(format!("{other}{own}").as_bytes()).unwrap();
         let key = parse_private_key(key.as_bytes()).unwrap();
-        let ordered = key_owner_first(chain.clone(), &key);
+        let ordered = leaf_first(chain.clone(), &key);
         assert_eq!(ordered, [chain[1].clone(), chain[0].clone()]);
-        assert_eq!(key_owner_first(ordered.clone(), &key), ordered);
+        assert_eq!(leaf_first(ordered.clone(), &key), ordered);
         let unrelated = vec![chain[0].clone()];
-        assert_eq!(key_owner_first(unrelated.clone(), &key), unrelated);
+        assert_eq!(leaf_first(unrelated.clone(), &key), unrelated);
     }
 }

@@ -104,7 +104,7 @@ pub struct Upgrade {
 
 /// The result of a request to raise the cluster's version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Raised {
+pub struct VersionRaised {
     /// The cluster's version before the request.
     pub from: u16,
     /// The cluster's version after the request; equal to `from` if it was already up to date.

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::harness::disk::Disk;
 use crate::harness::{cgroup, command, isolation, system};
-use crate::terminal::say;
+use crate::terminal::print_line;
 
 type Probe = fn() -> Result<()>;
 
@@ -45,11 +45,11 @@ pub fn run() -> Result<u8> {
 /// # Errors
 /// The run's private file system can't be mounted.
 pub fn probe() -> Result<u8> {
-    isolation::furnish()?;
+    isolation::mount_private_run()?;
     let mut all = true;
     for (name, (result, needed_by)) in try_all() {
         all &= result == "yes";
-        say(&format!("{name:38}{result}   (for {needed_by})"))?;
+        print_line(&format!("{name:38}{result}   (for {needed_by})"))?;
     }
     Ok(if all { 0 } else { 2 })
 }
@@ -77,7 +77,7 @@ fn network() -> Result<()> {
 }
 
 fn tap_device() -> Result<()> {
-    let mut disk = Disk::make("probe")?;
+    let mut disk = Disk::create("probe")?;
     std::fs::write(disk.mount.join("unsynced"), b"gone")?;
     disk.cut()?;
     disk.unmount()?;

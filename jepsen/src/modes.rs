@@ -9,13 +9,13 @@ use clap::ValueEnum;
 use crate::check::Verdict;
 use crate::harness::isolation;
 use crate::history;
-use crate::nemesis::{Class, Planned, Schedule, schedule};
+use crate::nemesis::{Class, PlannedFault, Schedule, schedule};
 use crate::random::Random;
 use crate::report::Results;
 use crate::report::{overview, word};
 use crate::run;
 use crate::settings::Settings;
-use crate::terminal::{Options, say};
+use crate::terminal::{Options, print_line};
 
 /// Returns the default settings that all modes start from.
 pub(crate) fn settings(options: &Options, mode: &str, seed: u64) -> Result<Settings> {
@@ -94,10 +94,10 @@ fn report(results: &Results, directory: &Path) -> Result<()> {
         });
         let verdict = word(finding.verdict);
         let checked = format!("{} {}", finding.checked, finding.unit);
-        say(&format!("{verdict:8}{:11}{}", finding.checker, message.unwrap_or(checked)))?;
+        print_line(&format!("{verdict:8}{:11}{}", finding.checker, message.unwrap_or(checked)))?;
     }
     let figures = &results.figures;
-    say(&format!(
+    print_line(&format!(
         "\n{}: seed {}, {} faults, {} changes acknowledged, {} events delivered. Report: {}",
         word(results.verdict),
         results.settings.seed,
@@ -140,7 +140,7 @@ pub(crate) fn smoke_schedule(seed: u64) -> Schedule {
     let mut fault = |class, variant: Option<&str>, at_ms, lasts_ms| {
         number += 1;
         let (variant, seed) = (variant.map(str::to_owned), random.number());
-        Planned { number: number - 1, class, variant, at_ms, lasts_ms, seed }
+        PlannedFault { number: number - 1, class, variant, at_ms, lasts_ms, seed }
     };
     Schedule {
         nodes: vec![
@@ -229,13 +229,13 @@ pub fn long(options: &Options, mode: &str, hours: f64) -> Result<Verdict> {
         let results = attempt(&settings, &directory)?;
         let wrong = results.findings.iter().flat_map(|finding| &finding.problems).next();
         let message = wrong.map_or(String::new(), |problem| format!(": {}", problem.says));
-        say(&format!("{name} {}{message}", word(results.verdict)))?;
+        print_line(&format!("{name} {}{message}", word(results.verdict)))?;
         all.push((name, results));
         std::fs::write(root.join("index.html"), overview::page(mode, first, &all))?;
         let unserved_runs =
             all.iter().rev().take_while(|(_, results)| results.figures.changes == 0);
         if unserved_runs.count() == UNSERVED_RUNS_MAX {
-            say(&format!(
+            print_line(&format!(
                 "stopping: no write was acknowledged in {UNSERVED_RUNS_MAX} consecutive runs"
             ))?;
             break;
@@ -244,7 +244,7 @@ pub fn long(options: &Options, mode: &str, hours: f64) -> Result<Verdict> {
     let (summary, verdict) = overview::summary(&all, &every);
     std::fs::write(root.join("summary.json"), serde_json::to_vec_pretty(&summary)?)?;
     let page = root.join("index.html");
-    say(&format!("\n{}: {} runs. Report: {}", word(verdict), all.len(), page.display()))?;
+    print_line(&format!("\n{}: {} runs. Report: {}", word(verdict), all.len(), page.display()))?;
     Ok(verdict)
 }
 
@@ -315,7 +315,7 @@ pub fn shrink(stored: &Path, options: &Options) -> Result<Verdict> {
                 let directory = options.out.join(format!("shrink-{}-{number:02}", settings.seed));
                 let results = attempt(&settings, &directory)?;
                 let same = wrong(&results).iter().any(|checker| before.contains(checker));
-                say(&format!(
+                print_line(&format!(
                     "{} faults: {}",
                     rest.len(),
                     if same { "still fails" } else { "not reproduced" }
@@ -333,15 +333,15 @@ pub fn shrink(stored: &Path, options: &Options) -> Result<Verdict> {
             Some((rest, directory)) => {
                 kept = rest;
                 parts = 2.max(parts - 1);
-                say(&format!("smallest so far: {}", directory.display()))?;
+                print_line(&format!("smallest so far: {}", directory.display()))?;
             }
             None if parts >= kept.len() => break,
             None => parts = (parts * 2).min(kept.len()),
         }
     }
-    say("\nSmallest set of faults that reproduces the violation:")?;
+    print_line("\nSmallest set of faults that reproduces the violation:")?;
     for planned in settings.schedule.only(|planned| kept.contains(&planned.number)).all() {
-        say(&format!("  at {} ms: {}", planned.at_ms, planned.describe()))?;
+        print_line(&format!("  at {} ms: {}", planned.at_ms, planned.describe()))?;
     }
     Ok(Verdict::False)
 }

@@ -10,7 +10,7 @@ use crate::check::Verdict;
 use crate::modes::{attempt, settings};
 use crate::nemesis::{Class, schedule};
 use crate::random::Random;
-use crate::terminal::{Options, say};
+use crate::terminal::{Options, print_line};
 
 /// A bug that can be injected.
 pub struct Mutant {
@@ -152,7 +152,7 @@ pub fn run(options: &Options, only: &[String]) -> Result<Verdict> {
         bail!("unknown bug name: {name}");
     }
     let mut missed = 0;
-    say("| injected bug | effect | detected by | after |\n|---|---|---|---|")?;
+    print_line("| injected bug | effect | detected by | after |\n|---|---|---|---|")?;
     for mutant in MUTANTS
         .iter()
         .filter(|mutant| only.is_empty() || only.iter().any(|name| name == mutant.name))
@@ -163,7 +163,7 @@ pub fn run(options: &Options, only: &[String]) -> Result<Verdict> {
             || ("**not detected**".to_owned(), String::new()),
             |(by, after)| (by, format!("{after:.0} s")),
         );
-        say(&format!("| `{}` | {} | {by} | {after} |", mutant.name, mutant.does))?;
+        print_line(&format!("| `{}` | {} | {by} | {after} |", mutant.name, mutant.does))?;
     }
     Ok(if missed == 0 { Verdict::True } else { Verdict::False })
 }

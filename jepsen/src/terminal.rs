@@ -38,6 +38,6 @@ pub struct Options {
 ///
 /// # Errors
 /// Writing to stdout fails, for example because the pipe is closed.
-pub fn say(line: &str) -> Result<()> {
+pub fn print_line(line: &str) -> Result<()> {
     writeln!(std::io::stdout().lock(), "{line}").context("write to stdout")
 }

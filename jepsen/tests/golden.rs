@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use peat_gateway_jepsen::check::{self, Demands, Verdict};
+use peat_gateway_jepsen::check::{self, Requirements, Verdict};
 use peat_gateway_jepsen::history;
 
 fn stored() -> Vec<(String, PathBuf)> {
@@ -29,7 +29,7 @@ fn every_checker_returns_the_expected_verdict_for_its_stored_histories() {
     for (checker, path) in stored() {
         let events = history::read(&path).expect("a history");
         let text = std::fs::read_to_string(&path).expect("a readable file");
-        let demands = Demands { faults: vec!["kill".to_owned()] };
+        let demands = Requirements { faults: vec!["kill".to_owned()] };
         let findings = check::all(&events, &demands);
         let finding = findings.iter().find(|finding| finding.checker == checker);
         let finding = finding.unwrap_or_else(|| panic!("there is no checker {checker}"));
@@ -49,7 +49,7 @@ fn every_checker_returns_the_expected_verdict_for_its_stored_histories() {
         }
         seen.entry(checker).or_default()[kind] += 1;
     }
-    for finding in check::all(&[], &Demands::default()) {
+    for finding in check::all(&[], &Requirements::default()) {
         let [good, bad, unknown] = seen.get(&finding.checker).copied().unwrap_or_default();
         let enough = good > 0 && bad + usize::from(finding.checker == "coverage") * unknown > 0;
         assert!(enough, "{} lacks good or bad histories", finding.checker);
@@ -58,6 +58,6 @@ fn every_checker_returns_the_expected_verdict_for_its_stored_histories() {
 
 #[test]
 fn empty_history_has_an_unknown_verdict() {
-    let findings = check::all(&[], &Demands::default());
+    let findings = check::all(&[], &Requirements::default());
     assert_eq!(check::verdict(&findings), Verdict::Unknown);
 }

@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::identity::endpoint_id;
-use peat_gateway_mesh::node::habits::{Habits, PeatMesh};
+use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, Pacing};
 use serde_json::{Value, json};
 
@@ -187,7 +187,7 @@ fn device_whose_circuit_breaker_is_open_is_reported_until_it_restarts() {
         let mut config = NodeConfig::new("unit", "field", [7; 32].into());
         config.bind = bind;
         config.state_directory = Some(cluster.directory().join("unit"));
-        config.habits = Habits::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
+        config.habits = PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
         let device = MeshNode::start(config.clone()).await.expect("the device starts");
         let put = |number: u32| {
             let (key, fields) = (format!("orders:{number}"), json!({"n": number}));

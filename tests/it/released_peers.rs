@@ -12,7 +12,7 @@ use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::identity;
-use peat_gateway_mesh::node::habits::{Habits, PeatMesh, PeatProtocol};
+use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh, PeatProtocol};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -70,7 +70,7 @@ fn node_that_forgets_the_new_leader_s_connection_with_the_dead_one_resumes_synci
         let secret = credentials(&cluster, "field").await.formation_secret().clone();
         let mut config = NodeConfig::new("unit", "field", secret);
         let profile = PeatMesh { pushes: true, idle_timeout: IDLE_TIMEOUT, ..PeatMesh::default() };
-        (config.bind, config.habits) = (bind, Habits::PeatMesh(profile));
+        (config.bind, config.habits) = (bind, PeerProfile::PeatMesh(profile));
         let unit = MeshNode::start(config).await.expect("a device starts");
         put(&unit, "reports:before");
         is_delivered(&cluster.sinks, "reports:before").await;
@@ -115,7 +115,7 @@ fn devices_find_their_formation_at_the_same_port_under_any_leader() {
             let secret = credentials(&cluster, formation).await.formation_secret().clone();
             let id = identity::endpoint_id(&secret[..], GATEWAY_NAME);
             let mut config = NodeConfig::new(format!("device-{formation}"), formation, secret);
-            config.habits = Habits::PeatProtocol(PeatProtocol::default());
+            config.habits = PeerProfile::PeatProtocol(PeatProtocol::default());
             config.peers = vec![PeerAddress { id, sockets }];
             devices.push(MeshNode::start(config).await.expect("a device starts"));
         }

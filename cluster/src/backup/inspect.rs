@@ -24,7 +24,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// Reads a snapshot file and verifies all of it.
 ///
 /// # Errors
-/// `Refused` if the file is not a snapshot, is corrupt or truncated, or has a newer format.
+/// `RejectedEvent` if the file is not a snapshot, is corrupt or truncated, or has a newer format.
 pub fn inspect(
     path: &Path,
     progress: &mut dyn FnMut(Progress),
@@ -82,7 +82,7 @@ fn from_header(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError>
     let corrupt = |what: &str| StoreError::Snapshot(format!("it is corrupt: {what}"));
     let membership = stored_membership_from_stored(header.membership.clone().unwrap_or_default())
         .map_err(|error| corrupt(&error.to_string()))?;
-    let hash: StateHash = codec::decode(&header.state_hash).map_err(|error| corrupt(&error))?;
+    let hash: StateHash = codec::decode_exact(&header.state_hash).map_err(|error| corrupt(&error))?;
     let cluster_id = match header.cluster_id.len() {
         0 => None,
         16 => header.cluster_id[..].try_into().ok(),
@@ -109,7 +109,7 @@ fn from_header(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError>
 fn record(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
     let wrong = |reason: String| StoreError::Snapshot(format!("it is corrupt: {reason}"));
     if key == [ClusterKey::Settings as u8] {
-        let settings: ClusterSettings = codec::decode(value).map_err(wrong)?;
+        let settings: ClusterSettings = codec::decode_exact(value).map_err(wrong)?;
         found.command_version = Some(settings.version);
         found.seal_domain = Some(settings.seal_domain);
         if settings.version > peat_gateway_state::VERSION {
@@ -121,10 +121,10 @@ fn record(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreE
             )));
         }
     } else if key == [ClusterKey::Origin as u8] {
-        let origin: ClusterOrigin = codec::decode(value).map_err(wrong)?;
+        let origin: ClusterOrigin = codec::decode_exact(value).map_err(wrong)?;
         found.origin = Some(origin);
     } else if key == [ClusterKey::Clock as u8] {
-        let clock: ClusterClock = codec::decode(value).map_err(wrong)?;
+        let clock: ClusterClock = codec::decode_exact(value).map_err(wrong)?;
         found.clock_ms = clock.now;
     }
     Ok(())

@@ -28,7 +28,7 @@ use crate::store::StoreError;
 use crate::store::restore::BuildError;
 
 pub use inspect::{inspect, inspect_stream};
-pub use recover::{RecoverOptions, recover, survey};
+pub use recover::{RecoverOptions, recover, preview_recovery};
 pub use restore::{Operator, restore};
 
 /// Why writing or inspecting a snapshot, a restore or a recovery failed.
@@ -152,7 +152,7 @@ pub struct NewCluster {
 
 /// The result of a successful restore or recovery.
 #[derive(Clone, Debug)]
-pub enum Made {
+pub enum RestoreOutcome {
     /// A new cluster's data directory.
     New(NewCluster),
     /// An earlier attempt was interrupted while switching directories. This call finished the
@@ -162,7 +162,7 @@ pub enum Made {
 
 /// The contents of a stopped node's disk, for an operator to review before a recovery.
 #[derive(Clone, Debug)]
-pub struct Survey {
+pub struct RecoveryPreview {
     /// The cluster that the node belonged to.
     pub cluster_id: [u8; 16],
     /// The ID of the node that the disk belonged to.

@@ -10,7 +10,7 @@ use peat_gateway_state::ids::NodeId;
 
 use super::inspect::members;
 use super::restore::{Operator, Source, build_directory, from_file, generate_cluster_id};
-use super::{Made, PendingEntry, Progress, SnapshotError, Survey, inspect, unix_ms};
+use super::{RestoreOutcome, PendingEntry, Progress, SnapshotError, RecoveryPreview, inspect, unix_ms};
 use crate::store::restore::{Directory, Keep, RestoreOperation, Survivor, complete_switch};
 
 /// Minimum number of hexadecimal digits of the state hash that the operator must type.
@@ -32,8 +32,8 @@ pub struct RecoverOptions {
 /// Reports what a recovery of a stopped node's directory would keep and lose, without recovering.
 ///
 /// # Errors
-/// `Refused` if the directory is in use, is not a data directory, is unreadable or is corrupt.
-pub fn survey(data_dir: &Path, keep_unconfirmed: bool) -> Result<Survey, SnapshotError> {
+/// `RejectedEvent` if the directory is in use, is not a data directory, is unreadable or is corrupt.
+pub fn preview_recovery(data_dir: &Path, keep_unconfirmed: bool) -> Result<RecoveryPreview, SnapshotError> {
     let (directory, survivor) = open(data_dir)?;
     survey_of(&directory, &survivor, keep(keep_unconfirmed))
 }
@@ -41,19 +41,19 @@ pub fn survey(data_dir: &Path, keep_unconfirmed: bool) -> Result<Survey, Snapsho
 /// Turns a stopped node's directory into the first node of a new cluster, and moves its old data aside.
 ///
 /// # Errors
-/// `Refused` if the typed digits don't match the state hash, or if [`survey`] would fail. In that case
+/// `RejectedEvent` if the typed digits don't match the state hash, or if [`preview_recovery`] would fail. In that case
 /// nothing was changed. After `Failed`, run the recovery again.
 pub fn recover(
     data_dir: &Path,
     options: &RecoverOptions,
     operator: &Operator,
     progress: &mut dyn FnMut(Progress),
-) -> Result<Made, SnapshotError> {
+) -> Result<RestoreOutcome, SnapshotError> {
     let directory_error = |error| SnapshotError::of_directory(&error);
     let directory = existing(data_dir)?;
     let lock = directory.lock().map_err(directory_error)?;
     if complete_switch(&directory).map_err(directory_error)? {
-        return Ok(Made::Completed);
+        return Ok(RestoreOutcome::Completed);
     }
     if let Some(file) = &options.from_snapshot {
         let inspection = inspect(file, progress)?;
@@ -63,7 +63,7 @@ pub fn recover(
         let _lock = directory.lock().map_err(directory_error)?;
         let source = Source { file, inspection: &inspection, backup: Backup::default() };
         return from_file(&source, &directory, RestoreOperation::Recover, old, operator, progress)
-            .map(Made::New);
+            .map(RestoreOutcome::New);
     }
     directory.check_ours().map_err(directory_error)?;
     let survivor = Survivor::open(&directory, lock).map_err(directory_error)?;
@@ -103,7 +103,7 @@ pub fn recover(
             add(family, key, value)
         })
     })
-    .map(Made::New)
+    .map(RestoreOutcome::New)
 }
 
 fn keep(keep_unconfirmed: bool) -> Keep {
@@ -137,7 +137,7 @@ fn survey_of(
     directory: &Directory,
     survivor: &Survivor,
     keep: Keep,
-) -> Result<Survey, SnapshotError> {
+) -> Result<RecoveryPreview, SnapshotError> {
     let corrupt = |error| {
         let reason = format!(
             "{}; recover from a snapshot instead: --from-snapshot FILE",
@@ -162,7 +162,7 @@ fn survey_of(
         kept: entry.id.index <= kept_index,
         what: entry.what,
     });
-    Ok(Survey {
+    Ok(RecoveryPreview {
         cluster_id: survivor.identity.cluster_id.unwrap_or_default(),
         node_id: NodeId(survivor.identity.node_id),
         members: members(&survivor.membership().map_err(corrupt)?),

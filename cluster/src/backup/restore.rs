@@ -6,7 +6,7 @@ use peat_gateway_state::apply::restore::{Backup, Facts};
 use peat_gateway_state::command::Actor;
 use peat_gateway_state::ids::NodeId;
 
-use super::{Inspection, Made, NewCluster, Progress, SnapshotError, inspect, unix_ms};
+use super::{Inspection, RestoreOutcome, NewCluster, Progress, SnapshotError, inspect, unix_ms};
 use crate::store::StoreError;
 use crate::store::restore::{
     AddRow, Built, Directory, Plan, RestoreOperation, Retire, SnapshotReader, StagingDirectory,
@@ -38,7 +38,7 @@ impl Operator {
 /// The file is read twice: first to verify every byte before anything is written, then to load it.
 ///
 /// # Errors
-/// `Refused` if the file is corrupt, truncated, not a peat-gateway snapshot or from a newer version, or if
+/// `RejectedEvent` if the file is corrupt, truncated, not a peat-gateway snapshot or from a newer version, or if
 /// the directory contains data or is in use. In that case nothing was changed. After `Failed`, the directory
 /// can only be used to run the same command again.
 pub fn restore(
@@ -47,18 +47,18 @@ pub fn restore(
     backup: Backup,
     operator: &Operator,
     progress: &mut dyn FnMut(Progress),
-) -> Result<Made, SnapshotError> {
+) -> Result<RestoreOutcome, SnapshotError> {
     let directory_error = |error| SnapshotError::of_directory(&error);
     let inspection = inspect(file, progress)?;
     let directory = Directory::create(data_dir).map_err(directory_error)?;
     let _lock = directory.lock().map_err(directory_error)?;
     if complete_switch(&directory).map_err(directory_error)? {
-        return Ok(Made::Completed);
+        return Ok(RestoreOutcome::Completed);
     }
     check_empty(&directory).map_err(directory_error)?;
     let source = Source { file, inspection: &inspection, backup };
     from_file(&source, &directory, RestoreOperation::Restore, None, operator, progress)
-        .map(Made::New)
+        .map(RestoreOutcome::New)
 }
 
 /// A verified snapshot and the options for restoring it.

@@ -141,7 +141,7 @@ impl Node {
     ///
     /// Dropping the future drops the node, which skips the remaining steps as a crash would.
     pub async fn stop(mut self) {
-        self.hand_on_leadership().await;
+        self.transfer_leadership().await;
         // As a follower, this node still learns the outcome of the entries that it proposed as
         // leader.
         let left = tokio::time::timeout(FORWARDED_TIMEOUT, self.parts.forwarded.drain()).await;
@@ -185,7 +185,7 @@ impl Node {
     /// This node continues as a follower. Does nothing if this node isn't the leader.
     ///
     /// Dropping the future cancels only the wait; a transfer that has started continues.
-    pub async fn hand_on_leadership(&self) {
+    pub async fn transfer_leadership(&self) {
         match transfer_leadership(&self.parts.core, None, TRANSFER_TIMEOUT).await {
             Ok(node) => tracing::info!(%node, "transferred leadership"),
             Err(TransferError::NotLeader | TransferError::NoOther) => {}

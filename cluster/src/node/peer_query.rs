@@ -12,15 +12,15 @@ use tonic::{Code, Status};
 use super::core::Core;
 use crate::blocking::blocking;
 
-/// Handles [`crate::Handle::survey`] queries about this node.
-pub trait Respondent: Send + Sync {
+/// Handles [`crate::Handle::query_members`] queries about this node.
+pub trait PeerQueryHandler: Send + Sync {
     /// Returns the response, or `None` for a query that this build doesn't know. May block.
     fn answer(&self, query: &str) -> Option<String>;
 }
 
 /// One member's response to a survey.
 #[derive(Clone, Debug)]
-pub struct MemberAnswer<T = String> {
+pub struct MemberResponse<T = String> {
     /// The member's ID.
     pub node_id: NodeId,
     /// The operator's name for the member.
@@ -32,11 +32,11 @@ pub struct MemberAnswer<T = String> {
 /// Queries the members, and responds to queries about this node.
 #[derive(Default)]
 pub(crate) struct PeerQueries {
-    handler: OnceLock<Weak<dyn Respondent>>,
+    handler: OnceLock<Weak<dyn PeerQueryHandler>>,
 }
 
 impl PeerQueries {
-    pub(crate) fn respond_with(&self, handler: &Arc<dyn Respondent>) {
+    pub(crate) fn respond_with(&self, handler: &Arc<dyn PeerQueryHandler>) {
         self.handler.get_or_init(|| Arc::downgrade(handler));
     }
 
@@ -45,7 +45,7 @@ impl PeerQueries {
         core: &Core,
         query: &str,
         timeout: Duration,
-    ) -> Vec<MemberAnswer> {
+    ) -> Vec<MemberResponse> {
         let membership = core.membership();
         let queries = membership.nodes().map(|(node_id, member)| async move {
             let call = self.query_member(core, *node_id, &member.peer_address, query.to_owned());
@@ -56,7 +56,7 @@ impl PeerQueries {
                 Ok(answer) => answer.map_err(|status| status.message().to_owned()),
                 Err(_) => Err(format!("no response within {} ms", timeout.as_millis())),
             };
-            MemberAnswer { node_id: NodeId(*node_id), name: member.name.clone(), answer }
+            MemberResponse { node_id: NodeId(*node_id), name: member.name.clone(), answer }
         });
         join_all(queries).await
     }

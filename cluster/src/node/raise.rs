@@ -24,7 +24,7 @@ use super::status;
 use super::versions::{QUERY_TIMEOUT, Versions, upgrade};
 use super::write::Proposals;
 use crate::error::{ProposeError, RaiseError};
-use crate::status::{Leadership, Raised, Upgrade};
+use crate::status::{Leadership, VersionRaised, Upgrade};
 
 /// Timeout for raising the version.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ impl VersionUpgrader<'_> {
         actor: Actor,
         without: Vec<NodeId>,
         timeout: Duration,
-    ) -> Result<Raised, RaiseError> {
+    ) -> Result<VersionRaised, RaiseError> {
         let raised = async {
             match self.core.leader() {
                 None => Err(RaiseError::Unavailable("no leader is known".to_owned())),
@@ -66,7 +66,7 @@ impl VersionUpgrader<'_> {
         leader: u64,
         actor: Actor,
         without: &[NodeId],
-    ) -> Result<Raised, RaiseError> {
+    ) -> Result<VersionRaised, RaiseError> {
         let unavailable = |reason: &dyn std::fmt::Display| {
             RaiseError::Unavailable(format!("could not reach the leader {leader:016x}: {reason}"))
         };
@@ -97,7 +97,7 @@ impl VersionUpgrader<'_> {
     ///
     /// Members in `without` are considered only if they respond. A member that returns with an older build
     /// stops at the entry that raises the version, so it can do no harm.
-    async fn raise_locally(&self, actor: Actor, without: &[NodeId]) -> Result<Raised, RaiseError> {
+    async fn raise_locally(&self, actor: Actor, without: &[NodeId]) -> Result<VersionRaised, RaiseError> {
         let leadership = *self.core.leadership.borrow();
         let Leadership::Leader { term, epoch } = leadership else {
             return Err(RaiseError::Unavailable("this node is not the leader yet".to_owned()));
@@ -107,7 +107,7 @@ impl VersionUpgrader<'_> {
         members.retain(|member| member.versions.is_some() || !without.contains(&member.node_id));
         let Some(Upgrade { to, held_back_by, .. }) = upgrade(from, Who::Manual, &members) else {
             let applied_index = self.core.store.view().applied_index();
-            return Ok(Raised { from, to: from, applied_index });
+            return Ok(VersionRaised { from, to: from, applied_index });
         };
         // This node is among the members, so this check covers its own build too.
         if !held_back_by.is_empty() {
@@ -125,7 +125,7 @@ impl VersionUpgrader<'_> {
             Outcome::Refused(rejection) => Err(RaiseError::Unavailable(rejection.detail)),
             _ => {
                 tracing::info!(from, to, "raised the cluster's version");
-                Ok(Raised { from, to, applied_index: committed.applied_index })
+                Ok(VersionRaised { from, to, applied_index: committed.applied_index })
             }
         }
     }
@@ -198,11 +198,11 @@ pub(crate) async fn handle_raise_request(
     proto::RaiseVersionResponse { result: Some(result) }
 }
 
-fn raised_from_wire(response: proto::RaiseVersionResponse) -> Result<Raised, RaiseError> {
+fn raised_from_wire(response: proto::RaiseVersionResponse) -> Result<VersionRaised, RaiseError> {
     use proto::raise_version_response::Result as Wire;
     let number = |wide: u32| u16::try_from(wide).unwrap_or(u16::MAX);
     match response.result {
-        Some(Wire::Raised(raised)) => Ok(Raised {
+        Some(Wire::Raised(raised)) => Ok(VersionRaised {
             from: number(raised.from),
             to: number(raised.to),
             applied_index: raised.applied_index,

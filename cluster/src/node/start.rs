@@ -30,7 +30,7 @@ use super::write::WriteQueues;
 use super::write::streams::ProposalStreams;
 use crate::blocking::blocking;
 #[cfg(any(test, feature = "mutants"))]
-use crate::bugs::{Bug, planted};
+use crate::bugs::{Bug, is_injected};
 use crate::causes::chain;
 use crate::config::{ClusterConfig, Timing};
 use crate::error::StartError;
@@ -114,7 +114,7 @@ impl Node {
             None => None,
         };
         #[cfg(any(test, feature = "mutants"))]
-        let certificates = certificates.filter(|_| !planted(Bug::LinksInClear));
+        let certificates = certificates.filter(|_| !is_injected(Bug::LinksInClear));
         let listener = match &config.peer_bind {
             Some(address) => Some(listener::bind(address, config.peer_tls.is_some()).await?),
             None => None,

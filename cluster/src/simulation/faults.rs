@@ -11,7 +11,7 @@ use super::names::actor;
 use super::plan::Fault;
 use super::run::{Run, ScheduledEvent};
 use super::{disk, entropy};
-use crate::membership::MembershipOrder;
+use crate::membership::MembershipCommand;
 
 /// How long to wait for the outcome of a membership change.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -142,12 +142,12 @@ impl Run<'_> {
             0..35 if voters.len() > 2 => return self.demote(leader, &voters),
             _ if !learners.is_empty() && (voters.len() < 3 || self.random.chance(50)) => {
                 let node = NodeId(self.random.choose(&learners));
-                MembershipOrder::Promote { node, replaces: None }
+                MembershipCommand::Promote { node, replaces: None }
             }
             _ if voters.len() > 2 && self.random.chance(60) => {
-                MembershipOrder::Remove { node, forced: None }
+                MembershipCommand::Remove { node, forced: None }
             }
-            _ => MembershipOrder::Transfer { to: Some(node) },
+            _ => MembershipCommand::Transfer { to: Some(node) },
         };
         let host_index = self.random_host();
         self.record(&format!("membership request at node {host_index}: {request:?}"));

@@ -15,7 +15,7 @@ use peat_gateway_state::record::{
     ClusterSettings, EnrollmentPolicy, OrganizationQuotas, SealedSecret, SinkFilter, SinkKind,
     SinkStart,
 };
-use peat_gateway_state::{Command, Envelope, Outcome, RefusalKind, query};
+use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind, query};
 
 use super::history::{History, LeaderWork};
 use super::names::{actor, register};
@@ -145,7 +145,7 @@ impl Worker {
             return;
         };
         let accepted = match &committed.outcome {
-            Outcome::Refused(rejection) => rejection.kind != RefusalKind::Fenced,
+            Outcome::Refused(rejection) => rejection.kind != RejectionKind::Fenced,
             _ => true,
         };
         self.history.borrow_mut().leader_work.push(LeaderWork {

@@ -12,7 +12,7 @@ use super::invariants::Violation;
 use super::names::actor;
 use super::run::{PROGRESS_TIMEOUT_MS, Run, ScheduledEvent, no_progress};
 use crate::health::AlarmCode;
-use crate::membership::MembershipOrder;
+use crate::membership::MembershipCommand;
 
 /// How long the voters must be stable beforehand. This is longer than the lifetime of a membership request,
 /// and longer than a leader needs to complete a removal that has only been recorded.
@@ -120,7 +120,7 @@ impl Run<'_> {
                 }
                 if (self.now_ms() - begin).is_multiple_of(REMOVAL_RETRY_DELAY_MS) {
                     self.on_node(leader, move |handle| async move {
-                        let request = MembershipOrder::Remove { node, forced: None };
+                        let request = MembershipCommand::Remove { node, forced: None };
                         handle.change_members(request, actor(), None, REQUEST_TIMEOUT).await.ok();
                     });
                 }

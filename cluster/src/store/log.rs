@@ -19,7 +19,7 @@ use super::persist::{FlushMode, Persistence, persisted_up_to};
 use super::reader::LogReader;
 use super::steps::step;
 #[cfg(any(test, feature = "mutants"))]
-use crate::bugs::{Bug, planted};
+use crate::bugs::{Bug, is_injected};
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 use crate::wire::entry::encoded_bytes;
 
@@ -157,7 +157,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             log.vote
         };
         #[cfg(any(test, feature = "mutants"))]
-        if planted(Bug::VoteNotSaved) {
+        if is_injected(Bug::VoteNotSaved) {
             self.core.log().vote = Some(*vote);
             return Ok(());
         }
@@ -196,7 +196,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let end = self.core.check(self.write_entries(entries.into_iter()))?;
         #[cfg(any(test, feature = "mutants"))]
-        if planted(Bug::AcknowledgedBeforeSync) {
+        if is_injected(Bug::AcknowledgedBeforeSync) {
             self.core.flusher.submit(MarkChange::LogEnd(end), Box::new(|_| {}));
             callback.io_completed(Ok(()));
             return Ok(());

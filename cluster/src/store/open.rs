@@ -250,7 +250,7 @@ pub(super) fn read_position(database: &Database) -> Result<Position, StoreError>
     };
     let hash = match database.meta(key::STATE_HASH)? {
         None => Default::default(),
-        Some(bytes) => codec::decode(&bytes).map_err(StoreError::decode("state hash"))?,
+        Some(bytes) => codec::decode_exact(&bytes).map_err(StoreError::decode("state hash"))?,
     };
     Ok(Position { applied, membership, hash, generation })
 }
@@ -295,7 +295,7 @@ fn check_synced(
     synced: &SyncedFile,
 ) -> Result<(), StartError> {
     #[cfg(any(test, feature = "mutants"))]
-    if crate::bugs::planted(crate::bugs::Bug::LossIgnored) {
+    if crate::bugs::is_injected(crate::bugs::Bug::LossIgnored) {
         return Ok(());
     }
     let mark = synced.mark();

@@ -23,7 +23,7 @@ impl Tap {
     /// batch is written.
     ///
     /// The rows are `None` on the first call, after a snapshot install, and if too many rows were written.
-    pub fn look(&self) -> (View, Option<Touched>) {
+    pub fn poll(&self) -> (View, Option<Touched>) {
         let mut changes = self.applier.tap.lock().unwrap_or_else(PoisonError::into_inner);
         let view = self.core.view();
         let through = view.applied_index();

@@ -25,7 +25,7 @@ use super::peer_acks::{Follower, PeerAcks};
 use super::peers::{Lane, Peer, Peers};
 use super::snapshot;
 #[cfg(any(test, feature = "mutants"))]
-use crate::bugs::{Bug, SENT_MAX, ack_when_sent, planted};
+use crate::bugs::{Bug, SENT_MAX, ack_when_sent, is_injected};
 use crate::raft::{Member, TypeConfig, Vote};
 use crate::store::SnapshotData;
 use crate::wire::rpc;
@@ -142,7 +142,7 @@ impl PeerClient {
         let request = peer.request(messages)?;
         let responses = within(STREAM_OPEN_TIMEOUT, client.stream_append(request)).await?;
         #[cfg(any(test, feature = "mutants"))]
-        if planted(Bug::ReplicatedWhenSent) {
+        if is_injected(Bug::ReplicatedWhenSent) {
             let responses = append_responses(responses, in_flight, self.follower.clone());
             let taken = ack_when_sent(all_taken, responses);
             return Ok(Box::pin(taken.map(Ok)));

@@ -28,7 +28,7 @@ use super::connection::TcpStream;
 use crate::config::PeerTls;
 use crate::error::PeerTlsError;
 use crate::pem::{
-    key_owner_first, parse_certificates, parse_private_key, read_file, validity_period,
+    leaf_first, parse_certificates, parse_private_key, read_file, validity_period,
 };
 
 /// Timeout for a peer's TLS handshake, after which the connection is closed.
@@ -198,7 +198,7 @@ impl Contents {
             parse_certificates(&self.ca).map_err(|error| invalid(&files.ca, error))?;
         let chain = parse_certificates(&self.cert).map_err(|error| invalid(&files.cert, error))?;
         let key = parse_private_key(&self.key).map_err(|error| invalid(&files.key, error))?;
-        let chain = key_owner_first(chain, &key);
+        let chain = leaf_first(chain, &key);
         let mut roots = RootCertStore::empty();
         for authority in authorities {
             roots.add(authority).map_err(|error| unusable(&files.ca, error))?;

@@ -77,7 +77,7 @@ impl Key {
     }
 
     /// Returns an empty key with enough capacity for these text components.
-    pub fn with_room_for(texts: &[&str]) -> Self {
+    pub fn with_capacity_for(texts: &[&str]) -> Self {
         let bytes = texts.iter().map(|text| text.len() + SPARE_BYTES_AFTER_TEXT).sum();
         Self(Vec::with_capacity(bytes))
     }

@@ -190,12 +190,12 @@ pub fn sink(org: &OrgId, sink: &SinkId) -> Vec<u8> {
 }
 
 /// Returns the key of a sink's dead letter, and of its event.
-pub fn letter(org: &OrgId, sink: &SinkId, sequence: u64) -> Vec<u8> {
+pub fn dead_letter(org: &OrgId, sink: &SinkId, sequence: u64) -> Vec<u8> {
     of_organization(org).text(sink.as_str()).number(sequence).into_bytes()
 }
 
 /// Returns the range of a sink's dead letters.
-pub fn letter_range(org: &OrgId, sink: &SinkId) -> KeyRange {
+pub fn dead_letter_range(org: &OrgId, sink: &SinkId) -> KeyRange {
     of_organization(org).text(sink.as_str()).range()
 }
 
@@ -329,7 +329,7 @@ pub fn change_part(
 
 /// Returns the range that covers a whole key space, provided that its keys start with text or a small
 /// number. This holds for every key space except [`crate::Space::IdempotencyExpiry`].
-pub fn whole_space() -> KeyRange {
+pub fn full_range() -> KeyRange {
     // No UTF-8 text contains this byte.
     (Vec::new(), vec![0xff])
 }
@@ -383,7 +383,7 @@ fn of_formation(org: &OrgId, app: &AppId) -> Key {
 
 fn of_document(org: &OrgId, app: &AppId, document: &DocumentKey) -> Key {
     let texts = [org.as_str(), app.as_str(), document.as_str()];
-    texts.into_iter().fold(Key::with_room_for(&texts), Key::text)
+    texts.into_iter().fold(Key::with_capacity_for(&texts), Key::text)
 }
 
 /// Concatenates two parts of a key, reserving capacity for the prefix byte that the store adds.

@@ -40,7 +40,7 @@ pub mod space;
 
 pub use apply::{Applied, EntryPosition, apply};
 pub use command::{Actor, Command, Envelope};
-pub use outcome::{Outcome, Refusal, RefusalKind};
+pub use outcome::{Outcome, Rejection, RejectionKind};
 pub use space::{Family, ReadError, Reader, Space};
 
 /// The latest version of commands and records that this build supports. It supports all earlier ones too.

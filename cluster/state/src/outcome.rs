@@ -36,7 +36,7 @@ pub enum Outcome {
     },
     /// The command was rejected and had no effect.
     #[n(6)]
-    Refused(#[n(0)] Refusal),
+    Refused(#[n(0)] Rejection),
     #[n(7)]
     Certificate(#[n(0)] Box<Certificate>),
     #[n(8)]
@@ -73,10 +73,10 @@ pub enum Outcome {
 
 /// The reason why a command had no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Refusal {
+pub struct Rejection {
     /// Maps to HTTP and gRPC status.
     #[n(0)]
-    pub kind: RefusalKind,
+    pub kind: RejectionKind,
     /// Stable, snake_case; one of [`code::ALL`].
     #[n(1)]
     pub code: String,
@@ -88,7 +88,7 @@ pub struct Refusal {
 /// The category of a rejection, which tells the caller how to proceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum RefusalKind {
+pub enum RejectionKind {
     /// The request can never succeed without modification.
     #[n(0)]
     Invalid,
@@ -112,15 +112,15 @@ pub enum RefusalKind {
     Unavailable,
 }
 
-impl Refusal {
+impl Rejection {
     /// Builds a rejection.
-    pub fn new(kind: RefusalKind, code: &str, detail: impl Into<String>) -> Self {
+    pub fn new(kind: RejectionKind, code: &str, detail: impl Into<String>) -> Self {
         Self { kind, code: code.to_owned(), detail: detail.into() }
     }
 }
 
-impl From<Refusal> for Outcome {
-    fn from(refusal: Refusal) -> Self {
+impl From<Rejection> for Outcome {
+    fn from(refusal: Rejection) -> Self {
         Outcome::Refused(refusal)
     }
 }

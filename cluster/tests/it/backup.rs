@@ -9,8 +9,8 @@ use crate::support::{
     Cluster, TIMEOUT, at_least, closed, config, free_addresses, has, wait, write,
 };
 use peat_gateway_cluster::backup::{
-    Backup, Inspection, Made, NewCluster, Operator, RecoverOptions, SnapshotError, inspect,
-    inspect_stream, recover, restore, survey,
+    Backup, Inspection, RestoreOutcome, NewCluster, Operator, RecoverOptions, SnapshotError, inspect,
+    inspect_stream, recover, restore, preview_recovery,
 };
 use peat_gateway_cluster::{Consistency, Handle, Leadership, Node};
 use peat_gateway_state::apply::restore::RAISE;
@@ -33,12 +33,12 @@ fn save(handle: &Handle, path: &Path) -> Vec<u8> {
 
 fn restored(file: &Path, data_dir: &Path) -> NewCluster {
     match restore(file, data_dir, Backup::default(), &operator(), &mut |_| {}).unwrap() {
-        Made::New(new) => new,
-        Made::Completed => panic!("there was no interrupted restore to complete"),
+        RestoreOutcome::New(new) => new,
+        RestoreOutcome::Completed => panic!("there was no interrupted restore to complete"),
     }
 }
 
-fn rejection(result: Result<Made, SnapshotError>) -> String {
+fn rejection(result: Result<RestoreOutcome, SnapshotError>) -> String {
     match result {
         Err(SnapshotError::Refused(reason)) => reason,
         other => panic!("not rejected: {other:?}"),
@@ -277,7 +277,7 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
         cluster.stop(node_index).await;
     }
 
-    let found = wait("the directory is free", || survey(&data_dir, true)).await;
+    let found = wait("the directory is free", || preview_recovery(&data_dir, true)).await;
     assert_eq!((found.cluster_id, found.node_id), (old_cluster, before.node_id));
     assert!(found.kept_index >= before.applied_index);
     assert_eq!((found.members.len(), found.lost_entries), (3, 0));
@@ -287,10 +287,10 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
         assert!(reason.contains("does not match the state hash"), "{reason}");
     }
     // Nothing has been changed up to this point.
-    assert_eq!(survey(&data_dir, true).unwrap().kept_hash, found.kept_hash);
+    assert_eq!(preview_recovery(&data_dir, true).unwrap().kept_hash, found.kept_hash);
     let made =
         recover(&data_dir, &options(typed.get(..12).unwrap()), &operator(), &mut |_| {}).unwrap();
-    let Made::New(new) = made else { panic!("{made:?}") };
+    let RestoreOutcome::New(new) = made else { panic!("{made:?}") };
     let retired = new.retired.clone().unwrap();
 
     let node = start(&data_dir).await;
@@ -312,10 +312,10 @@ async fn the_last_node_is_recovered_and_its_old_data_never_runs_again() {
     let address = free_addresses(1).remove(0);
     let error = Node::start(config(&retired, &address, &[])).await.err().unwrap().to_string();
     assert!(error.contains("must never run again"), "{error}");
-    let error = survey(&retired, false).unwrap_err().to_string();
+    let error = preview_recovery(&retired, false).unwrap_err().to_string();
     assert!(error.contains("must never run again"), "{error}");
     // The new cluster can lose its quorum too.
-    let again = wait("the directory is free", || survey(&data_dir, false)).await;
+    let again = wait("the directory is free", || preview_recovery(&data_dir, false)).await;
     assert_eq!(again.cluster_id, new.cluster_id);
 }
 
@@ -334,9 +334,9 @@ async fn unconfirmed_entries_are_listed_and_kept_only_on_request() {
     drop(handle);
     cluster.stop(leader).await;
     let data_dir = cluster.configs[leader].data_dir.clone();
-    let committed_only = wait("the directory is free", || survey(&data_dir, false)).await;
+    let committed_only = wait("the directory is free", || preview_recovery(&data_dir, false)).await;
     let discarded = committed_only.pending.iter().filter(|entry| !entry.kept).count();
-    let with_unconfirmed = survey(&data_dir, true).unwrap();
+    let with_unconfirmed = preview_recovery(&data_dir, true).unwrap();
     assert_eq!(with_unconfirmed.pending.iter().filter(|entry| !entry.kept).count(), 0);
     assert_eq!(with_unconfirmed.kept_index, with_unconfirmed.last_log_index);
     if discarded > 0 {
@@ -359,13 +359,13 @@ async fn a_disk_that_cannot_be_read_is_recovered_from_a_snapshot() {
         cluster.stop(node_index).await;
     }
     let data_dir = cluster.configs[1].data_dir.clone();
-    wait("the directory is free", || survey(&data_dir, false)).await;
+    wait("the directory is free", || preview_recovery(&data_dir, false)).await;
     fs::write(data_dir.join("OUT-OF-SERVICE"), "its state has diverged").unwrap();
-    let error = survey(&data_dir, false).unwrap_err().to_string();
+    let error = preview_recovery(&data_dir, false).unwrap_err().to_string();
     assert!(error.contains("took itself out of service"), "{error}");
     let current = data_dir.join("db/CURRENT");
     fs::OpenOptions::new().write(true).open(&current).unwrap().write_all_at(b"X", 0).unwrap();
-    let error = survey(&data_dir, false).unwrap_err().to_string();
+    let error = preview_recovery(&data_dir, false).unwrap_err().to_string();
     assert!(error.contains("snapshot"), "{error}");
     let options = RecoverOptions {
         keep_unconfirmed: false,
@@ -373,7 +373,7 @@ async fn a_disk_that_cannot_be_read_is_recovered_from_a_snapshot() {
         accepted: inspection.state_hash.to_string().get(..8).unwrap().to_owned(),
     };
     let made = recover(&data_dir, &options, &operator(), &mut |_| {}).unwrap();
-    let Made::New(new) = made else { panic!("{made:?}") };
+    let RestoreOutcome::New(new) = made else { panic!("{made:?}") };
     assert!(new.retired.unwrap().join("db/CURRENT").exists());
     let node = start(&data_dir).await;
     leads(&node.handle()).await;

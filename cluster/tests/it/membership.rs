@@ -7,16 +7,16 @@ use crate::support::{
     wait, write,
 };
 use peat_gateway_cluster::membership::code;
-use peat_gateway_cluster::{Consistency, Leadership, MembershipOrder, Node, Role, StartError};
+use peat_gateway_cluster::{Consistency, Leadership, MembershipCommand, Node, Role, StartError};
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::AuditAction;
 
-fn promote(node: NodeId) -> MembershipOrder {
-    MembershipOrder::Promote { node, replaces: None }
+fn promote(node: NodeId) -> MembershipCommand {
+    MembershipCommand::Promote { node, replaces: None }
 }
 
-fn remove(node: NodeId) -> MembershipOrder {
-    MembershipOrder::Remove { node, forced: None }
+fn remove(node: NodeId) -> MembershipCommand {
+    MembershipCommand::Remove { node, forced: None }
 }
 
 fn count(entries: &[(AuditAction, String)], action: AuditAction) -> usize {
@@ -81,7 +81,7 @@ async fn learner_only_node_replicates_but_does_not_vote_until_promoted() {
     let node = cluster.handle(learner).node_id();
     assert_eq!(
         rejection_code(
-            cluster.change_members(0, MembershipOrder::Transfer { to: Some(node) }).await
+            cluster.change_members(0, MembershipCommand::Transfer { to: Some(node) }).await
         ),
         code::NOT_A_VOTER
     );
@@ -99,14 +99,14 @@ async fn waiting_node_is_added_from_a_member_and_does_not_bootstrap() {
     assert!(reason.contains("cluster init") && reason.contains("cluster add"), "{reason}");
     assert_eq!(cluster.handle(waiting).cluster_id(), None);
     let address = cluster.configs[waiting].peer_address.clone();
-    let add = MembershipOrder::Add { peer_address: address.clone(), learner_only: false };
+    let add = MembershipCommand::Add { peer_address: address.clone(), learner_only: false };
     let added = cluster.change_members(0, add.clone()).await.unwrap();
     assert_eq!(added.node, cluster.handle(waiting).node_id());
     cluster.wait_members(2, 0).await;
     cluster.wait_ready().await;
     assert_eq!(rejection_code(cluster.change_members(0, add).await), code::ALREADY_MEMBER);
     let nowhere = crate::support::free_addresses(1).remove(0);
-    let add = MembershipOrder::Add { peer_address: nowhere, learner_only: false };
+    let add = MembershipCommand::Add { peer_address: nowhere, learner_only: false };
     assert_eq!(rejection_code(cluster.change_members(0, add).await), code::UNREACHABLE_NODE);
 }
 
@@ -118,9 +118,9 @@ async fn waiting_nodes_bootstrap_and_join_on_operator_request() {
     });
     cluster.start(0).await;
     cluster.start(1).await;
-    cluster.handle(0).found(TIMEOUT).await.unwrap();
+    cluster.handle(0).bootstrap(TIMEOUT).await.unwrap();
     crate::support::initialize(&[cluster.handle(0)]).await;
-    let again = cluster.handle(0).found(TIMEOUT).await.unwrap_err();
+    let again = cluster.handle(0).bootstrap(TIMEOUT).await.unwrap_err();
     assert!(again.to_string().contains("belongs to cluster"), "{again}");
     let member = cluster.configs[0].peer_address.clone();
     cluster.handle(1).join(&[member], WAIT_TIMEOUT).await.unwrap();
@@ -212,7 +212,7 @@ async fn removal_that_would_break_the_quorum_is_rejected() {
         rejection_code(cluster.change_members(up, remove(node)).await),
         code::WOULD_LOSE_QUORUM
     );
-    let without_reason = MembershipOrder::Remove { node, forced: Some("  ".into()) };
+    let without_reason = MembershipCommand::Remove { node, forced: Some("  ".into()) };
     assert_eq!(
         rejection_code(cluster.change_members(up, without_reason).await),
         code::INVALID_REASON
@@ -248,7 +248,7 @@ async fn leadership_is_transferred_to_the_requested_node() {
     let node = cluster.handle(to).node_id();
     let through = (leader + 2) % 3;
     let done = cluster
-        .change_members(through, MembershipOrder::Transfer { to: Some(node) })
+        .change_members(through, MembershipCommand::Transfer { to: Some(node) })
         .await
         .unwrap();
     assert_eq!(done.node, node);
@@ -286,7 +286,7 @@ async fn node_that_lost_its_disk_joins_as_a_learner_and_replaces_the_old_member_
         Err(reason) => Err(reason),
     })
     .await;
-    let replace = MembershipOrder::Promote { node: new, replaces: Some(old) };
+    let replace = MembershipCommand::Promote { node: new, replaces: Some(old) };
     cluster.change_members(other, replace).await.unwrap();
     let members = cluster.wait_members(3, 0).await;
     assert!(members.iter().all(|member| member.node_id != old));
@@ -355,7 +355,7 @@ async fn assert_copy_is_rejected(cluster: &mut Cluster, original: usize, role: R
     if role == Role::Leader {
         cluster.wait_agreement().await;
         let to = Some(cluster.handle(original).node_id());
-        cluster.change_members(original, MembershipOrder::Transfer { to }).await.unwrap();
+        cluster.change_members(original, MembershipCommand::Transfer { to }).await.unwrap();
     }
     write(&cluster.handle(original), &format!("since-the-copy-of-a-{role:?}").to_lowercase())
         .await

@@ -6,7 +6,7 @@ use crate::support::{Cluster, TIMEOUT, actor, at_least, create, has, initialize,
 use peat_gateway_cluster::{Consistency, Leadership, Node, ProposeError, ReadIndexError, Role};
 use peat_gateway_state::command::{Fence, TrimJournal};
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::{Command, Envelope, Outcome, RefusalKind};
+use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_bootstrap_into_one_cluster_and_agree() {
@@ -87,7 +87,7 @@ async fn rejected_command_is_a_result_not_an_error_on_every_node() {
     for handle in cluster.running() {
         let committed = handle.propose(&create("org"), TIMEOUT).await.unwrap();
         let Outcome::Refused(rejection) = committed.outcome else { panic!("not rejected") };
-        assert_eq!(rejection.kind, RefusalKind::Conflict);
+        assert_eq!(rejection.kind, RejectionKind::Conflict);
     }
 }
 
@@ -175,7 +175,7 @@ async fn leader_work_runs_on_the_leader_under_its_epoch_and_nowhere_else() {
     let stale = peat_gateway_state::ids::Epoch(epoch.0 - 1);
     let fenced = leader.propose_leader_work(&work(term, stale), TIMEOUT).await.unwrap();
     let Outcome::Refused(rejection) = fenced.outcome else { panic!("not rejected") };
-    assert_eq!(rejection.kind, RefusalKind::Fenced);
+    assert_eq!(rejection.kind, RejectionKind::Fenced);
 
     let mut watched = leader.leadership();
     cluster.stop(node_index).await;

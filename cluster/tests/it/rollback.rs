@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::support::{Cluster, TIMEOUT, closed, copy_directory, has, wait, write};
-use peat_gateway_cluster::{Consistency, MembershipOrder, Role};
+use peat_gateway_cluster::{Consistency, MembershipCommand, Role};
 
 /// A cluster whose second follower has stopped, and a copy of the first follower's data directory from before
 /// the last writes.
@@ -94,7 +94,7 @@ async fn node_with_a_rolled_back_disk_goes_out_of_service_without_affecting_othe
     assert!(error.contains("rolled back"), "{error}");
 
     // Follow the alarm's advice: remove the node, and join with an empty directory.
-    let remove = MembershipOrder::Remove { node, forced: None };
+    let remove = MembershipCommand::Remove { node, forced: None };
     prepared.cluster.change_members(prepared.leader, remove).await.unwrap();
     prepared.cluster.join(&[prepared.leader]).await;
     prepared.cluster.wait_members(3, 0).await;

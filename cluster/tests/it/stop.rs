@@ -85,7 +85,7 @@ async fn repeated_leadership_transfers_fail_no_proposal() {
         proposers.keep_running(200).await;
         let leader = cluster.leader().await;
         let began = Instant::now();
-        cluster.nodes[leader].as_ref().unwrap().hand_on_leadership().await;
+        cluster.nodes[leader].as_ref().unwrap().transfer_leadership().await;
         let transfer_time = began.elapsed();
         proposers.keep_running(1).await;
         println!(

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crate::support::{Cluster, TIMEOUT, actor, at_least, wait, write};
 use peat_gateway_cluster::{Handle, Leadership, ProposeError, RaiseError};
 use peat_gateway_state::command::{
-    CreateFormation, DeleteFormation, FIRST_VERSION, Fence, RememberPeers,
+    CreateFormation, DeleteFormation, FIRST_VERSION, Fence, RecordPeers,
 };
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::outcome::code;
@@ -34,7 +34,7 @@ async fn record_mesh_auth(handle: &Handle) -> Result<Outcome, ProposeError> {
         uncertified: None,
     };
     let (org_id, app_id) = (acme(), AppId::from_trusted("alpha"));
-    let command = RememberPeers { fence, org_id, app_id, peers: vec![peer] };
+    let command = RecordPeers { fence, org_id, app_id, peers: vec![peer] };
     let envelope = Envelope::new(actor(), Command::RememberPeers(command));
     Ok(handle.propose(&envelope, TIMEOUT).await?.outcome)
 }

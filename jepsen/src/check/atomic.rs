@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::Finding;
-use crate::history::{EntitySeen, Operation, Outcome, What};
+use crate::history::{EntitySeen, Operation, Outcome, Payload};
 
 /// Observations of one tenant.
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
     let mut tenants: BTreeMap<&str, Tenant<'_>> = BTreeMap::new();
     let mut created_by: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for operation in operations {
-        let What::Entity(seen) = &operation.last().what else { continue };
+        let Payload::Entity(seen) = &operation.last().what else { continue };
         if operation.outcome() != Outcome::Done {
             continue;
         }

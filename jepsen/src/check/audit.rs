@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 
 use super::Finding;
 use super::cbor::Array;
-use crate::history::{AuditEntry, AuditPage, Event, Operation, Outcome, What};
+use crate::history::{AuditEntry, AuditPage, Event, Operation, Outcome, Payload};
 
 /// The number that represents each action in an entry's hash.
 const ACTIONS: [(&str, u64); 34] = [
@@ -50,7 +50,7 @@ pub(super) fn check(events: &[Event], operations: &[Operation<'_>]) -> Finding {
     let mut finding = Finding::new("audit", "entries");
     let mut chains: BTreeMap<&str, (&AuditPage, u64)> = BTreeMap::new();
     for event in events {
-        let What::Audit(page) = &event.what else { continue };
+        let Payload::Audit(page) = &event.what else { continue };
         finding.checked += page.entries.len() as u64;
         if let Some((other, seen)) = chains.get(page.chain.as_str()) {
             same(other, page, &[*seen, event.index], &mut finding);
@@ -161,10 +161,10 @@ fn mutations(
 ) {
     for operation in operations {
         let (subject, request, log) = match &operation.last().what {
-            What::Create(c) | What::Write(c) | What::Cas(c) | What::Delete(c) => {
+            Payload::Create(c) | Payload::Write(c) | Payload::Cas(c) | Payload::Delete(c) => {
                 (&c.key, &c.request, c.log)
             }
-            What::Entity(seen) if seen.step != "look" => (&seen.tenant, &seen.request, seen.log),
+            Payload::Entity(seen) if seen.step != "look" => (&seen.tenant, &seen.request, seen.log),
             _ => continue,
         };
         // The organization's chain was never read, so there is nothing to check against.

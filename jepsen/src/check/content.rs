@@ -4,14 +4,14 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::Finding;
-use crate::history::{Delivery, Event, What, phase};
+use crate::history::{Delivery, Event, Payload, phase};
 
 pub(super) fn check(events: &[Event]) -> Finding {
     let mut finding = Finding::new("content", "documents");
     let mut sinks = BTreeSet::new();
     let mut newest: HashMap<(&str, &str), &Delivery> = HashMap::new();
     for event in events {
-        if let What::Delivery(delivery) = &event.what {
+        if let Payload::Delivery(delivery) = &event.what {
             sinks.insert(delivery.sink.as_str());
             let known = newest.entry((&delivery.sink, &delivery.document)).or_insert(delivery);
             if delivery.document_sequence > known.document_sequence {
@@ -19,10 +19,10 @@ pub(super) fn check(events: &[Event]) -> Finding {
             }
         }
     }
-    let drained = What::Phase(phase::DRAINED.to_owned());
+    let drained = Payload::Phase(phase::DRAINED.to_owned());
     let is_drained = events.iter().any(|event| event.what == drained);
     for event in events {
-        let What::Content(seen) = &event.what else { continue };
+        let Payload::Content(seen) = &event.what else { continue };
         finding.checked += 1;
         let document = seen.document.as_str();
         if seen.shown != seen.held && !seen.diverged {

@@ -3,17 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Demands, Finding};
-use crate::history::{Event, Kind, Operation, Outcome, What};
+use super::{Requirements, Finding};
+use crate::history::{Event, Kind, Operation, Outcome, Payload};
 
-pub(super) fn check(events: &[Event], operations: &[Operation<'_>], demands: &Demands) -> Finding {
+pub(super) fn check(events: &[Event], operations: &[Operation<'_>], demands: &Requirements) -> Finding {
     let mut finding = Finding::new("coverage", "faults installed");
     let mut installed: BTreeMap<&str, u64> = BTreeMap::new();
     let mut skipped: BTreeSet<(&str, &str)> = BTreeSet::new();
     let mut open: BTreeMap<usize, u64> = BTreeMap::new();
     let mut spans = Vec::new();
     for event in events {
-        let What::Fault(fault) = &event.what else { continue };
+        let Payload::Fault(fault) = &event.what else { continue };
         match (event.kind, fault.step.as_str()) {
             (Kind::Ok, "begin") => {
                 finding.checked += 1;
@@ -40,7 +40,7 @@ pub(super) fn check(events: &[Event], operations: &[Operation<'_>], demands: &De
     let served = operations.iter().any(|operation| {
         let is_change = matches!(
             operation.asked.what,
-            What::Create(_) | What::Write(_) | What::Cas(_) | What::Delete(_)
+            Payload::Create(_) | Payload::Write(_) | Payload::Cas(_) | Payload::Delete(_)
         );
         is_change
             && operation.outcome() == Outcome::Done

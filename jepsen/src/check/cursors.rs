@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::Finding;
-use crate::history::{CursorSeen, Event, What};
+use crate::history::{CursorSeen, Event, Payload};
 
 pub(super) fn check(events: &[Event]) -> Finding {
     let mut finding = Finding::new("cursors", "cursor reads");
@@ -12,13 +12,13 @@ pub(super) fn check(events: &[Event]) -> Finding {
     let mut acknowledged: HashMap<&str, Acknowledged> = HashMap::new();
     for event in events {
         match &event.what {
-            What::Delivery(delivery) if delivery.live => {
+            Payload::Delivery(delivery) if delivery.live => {
                 let sink = acknowledged.entry(&delivery.sink).or_default();
                 if delivery.acknowledged {
                     sink.add(delivery.sequence);
                 }
             }
-            What::Cursor(cursor) => {
+            Payload::Cursor(cursor) => {
                 finding.checked += 1;
                 if let Some((before, seen)) = newest.get(cursor.sink.as_str())
                     && before.log <= cursor.log

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::Finding;
-use crate::history::{Delivery, Event, What, Written, phase};
+use crate::history::{Delivery, Event, Payload, Written, phase};
 
 pub(super) fn check(events: &[Event]) -> Finding {
     let mut finding = Finding::new("delivery", "deliveries");
@@ -15,12 +15,12 @@ pub(super) fn check(events: &[Event]) -> Finding {
     let mut drained = false;
     for event in events {
         match &event.what {
-            What::Delivery(delivery) => {
+            Payload::Delivery(delivery) => {
                 finding.checked += 1;
                 sinks.entry(&delivery.sink).or_default().push((delivery, event.index));
             }
-            What::Written(written) => truth.push(written),
-            What::Phase(name) if name == phase::DRAINED => drained = true,
+            Payload::Written(written) => truth.push(written),
+            Payload::Phase(name) if name == phase::DRAINED => drained = true,
             _ => {}
         }
     }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::Finding;
-use crate::history::{Delivery, Event, What, phase};
+use crate::history::{Delivery, Event, Payload, phase};
 
 pub(super) fn check(events: &[Event]) -> Finding {
     let mut finding = Finding::new("leaders", "leader observations and deliveries with an epoch");
@@ -17,7 +17,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
     let mut drained = false;
     for event in events {
         match &event.what {
-            What::Member(member) if member.role == "leader" => {
+            Payload::Member(member) if member.role == "leader" => {
                 finding.checked += 1;
                 let (other, seen) =
                     *terms.entry(member.term).or_insert((&member.node, event.index));
@@ -27,7 +27,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
                     finding.violation(message, &[seen, event.index]);
                 }
             }
-            What::Delivery(delivery) => {
+            Payload::Delivery(delivery) => {
                 let Some(epoch) = delivery.epoch else { continue };
                 finding.checked += 1;
                 by_sink.entry(&delivery.sink).or_default().push((delivery, epoch, event.index));
@@ -41,7 +41,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
                     finding.violation(message, &[seen, event.index]);
                 }
             }
-            What::Phase(name) if name == phase::DRAINED => drained = true,
+            Payload::Phase(name) if name == phase::DRAINED => drained = true,
             _ => {}
         }
     }

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use super::registers::{Action, Registered, Step};
+use super::registers::{Action, RegisterHistories, Step};
 use super::versions::Versions;
 use super::{Finding, Verdict};
 use crate::history::Outcome;
@@ -37,14 +37,14 @@ pub enum Decision {
 
 /// The verdict of a search, and the search's cost.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Searched {
+pub struct SearchResult {
     /// Whether an order was found that explains the history.
     pub decision: Decision,
     /// How many steps the search took.
     pub steps: u64,
 }
 
-pub(super) fn check(registers: &Registered, versions: &Versions) -> Finding {
+pub(super) fn check(registers: &RegisterHistories, versions: &Versions) -> Finding {
     let mut finding = Finding::new("linear", "operations");
     let mut given_up = 0;
     for (key, steps) in registers {
@@ -96,7 +96,7 @@ enum Op {
 
 /// Searches for a linearization of one register's operations. The register initially doesn't exist.
 #[must_use]
-pub fn search(steps: &[Step]) -> Searched {
+pub fn search(steps: &[Step]) -> SearchResult {
     let read: HashSet<&str> = steps
         .iter()
         .filter_map(|step| match &step.action {
@@ -240,7 +240,7 @@ impl Search {
         self.relink(call);
     }
 
-    fn run(mut self) -> Searched {
+    fn run(mut self) -> SearchResult {
         let mut state = 0;
         let mut done = vec![0_u64; self.ops.len().div_ceil(64)];
         let mut tried: HashSet<(Vec<u64>, u32)> = HashSet::new();
@@ -251,7 +251,7 @@ impl Search {
         while self.left > 0 {
             steps += 1;
             if steps > STEPS_MAX {
-                return Searched { decision: Decision::GaveUp, steps };
+                return SearchResult { decision: Decision::GaveUp, steps };
             }
             let (op, is_call) = self.entries[at];
             if is_call {
@@ -275,13 +275,13 @@ impl Search {
             }
             let Some((last, before)) = taken.pop() else {
                 let (explained, stuck) = best;
-                return Searched { decision: Decision::Not { explained, stuck }, steps };
+                return SearchResult { decision: Decision::Not { explained, stuck }, steps };
             };
             state = before;
             done[last / 64] &= !(1 << (last % 64));
             self.unlift(last);
             at = self.next[self.positions[last].0];
         }
-        Searched { decision: Decision::Linearizable, steps }
+        SearchResult { decision: Decision::Linearizable, steps }
     }
 }

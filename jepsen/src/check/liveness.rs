@@ -1,7 +1,7 @@
 //! Checks that the cluster makes progress after all faults are healed. A dead cluster is trivially safe.
 
 use super::Finding;
-use crate::history::{Event, Kind, What, phase};
+use crate::history::{Event, Kind, Payload, phase};
 
 /// Minimum number of changes that must be acknowledged after healing.
 const PROGRESS_MIN: u64 = 10;
@@ -12,19 +12,19 @@ pub(super) fn check(events: &[Event]) -> Finding {
     let mut drained = false;
     for event in events {
         match &event.what {
-            What::Phase(name) => match name.as_str() {
+            Payload::Phase(name) => match name.as_str() {
                 phase::HEALED => healed = true,
                 phase::DRAINED => drained = true,
                 name => {
                     if let Some(reason) = name.strip_prefix(phase::STUCK) {
                         let message = format!("the cluster did not recover in time{reason}");
                         finding.violation(message, &[event.index]);
-                    } else if let Some(reason) = name.strip_prefix(phase::BROKEN_OFF) {
+                    } else if let Some(reason) = name.strip_prefix(phase::ABORTED) {
                         finding.unknown(format!("the run was aborted{reason}"));
                     }
                 }
             },
-            What::Create(_) | What::Write(_) | What::Cas(_) | What::Delete(_)
+            Payload::Create(_) | Payload::Write(_) | Payload::Cas(_) | Payload::Delete(_)
                 if healed && event.kind == Kind::Ok =>
             {
                 finding.checked += 1;

@@ -38,8 +38,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::{Event, operations};
 
-pub use linear::{Decision, Searched, search};
-pub use registers::{Action, Registered, Step};
+pub use linear::{Decision, SearchResult, search};
+pub use registers::{Action, RegisterHistories, Step};
 
 /// A checker's result, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -86,7 +86,7 @@ const PROBLEMS_MAX: usize = 20;
 
 /// The faults that a run must include to get the verdict `true`.
 #[derive(Clone, Debug, Default)]
-pub struct Demands {
+pub struct Requirements {
     /// The classes of faults that must have been installed.
     pub faults: Vec<String>,
 }
@@ -129,7 +129,7 @@ impl Finding {
 
 /// Runs every checker.
 #[must_use]
-pub fn all(events: &[Event], demands: &Demands) -> Vec<Finding> {
+pub fn all(events: &[Event], demands: &Requirements) -> Vec<Finding> {
     let operations = operations(events);
     let registers = registers::of(&operations);
     let versions = versions::check(&registers);

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 
 use super::Finding;
-use crate::history::{Event, What};
+use crate::history::{Event, Payload};
 
 /// Checks that no secret was found. A scan that also missed the control text proves nothing.
 pub(super) fn secrets(events: &[Event]) -> Finding {
     let mut finding = Finding::new("secrets", "bytes searched");
     for event in events {
-        let What::Canary(scan) = &event.what else { continue };
+        let Payload::Canary(scan) = &event.what else { continue };
         finding.checked += scan.bytes;
         for secret in &scan.found {
             finding.violation(
@@ -33,7 +33,7 @@ pub(super) fn state(events: &[Event]) -> Finding {
     let mut states: HashMap<u64, (&str, &str, u64)> = HashMap::new();
     let mut compared = 0_u64;
     for event in events {
-        let What::Member(member) = &event.what else { continue };
+        let Payload::Member(member) = &event.what else { continue };
         let Some(state) = &member.state else { continue };
         finding.checked += 1;
         let (other, node, seen) =
@@ -57,7 +57,7 @@ pub(super) fn state(events: &[Event]) -> Finding {
 pub(super) fn processes(events: &[Event]) -> Finding {
     let mut finding = Finding::new("processes", "process exits");
     for event in events {
-        let What::Process(process) = &event.what else { continue };
+        let Payload::Process(process) = &event.what else { continue };
         finding.checked += 1;
         if !process.excused {
             let message = format!("{} {}: {}", process.node, process.event, process.detail);

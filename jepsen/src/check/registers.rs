@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Change, Operation, Outcome, What};
+use crate::history::{Change, Operation, Outcome, Payload};
 
 /// What an operation did to a register, or saw in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,23 +41,23 @@ pub struct Step {
 }
 
 /// All registers with their steps, in the order in which they were sent.
-pub type Registered = BTreeMap<String, Vec<Step>>;
+pub type RegisterHistories = BTreeMap<String, Vec<Step>>;
 
 /// Groups operations by register. Failed reads carry no information and are omitted.
-pub(super) fn of(operations: &[Operation<'_>]) -> Registered {
-    let mut registers = Registered::new();
+pub(super) fn of(operations: &[Operation<'_>]) -> RegisterHistories {
+    let mut registers = RegisterHistories::new();
     for operation in operations {
         let outcome = operation.outcome();
         let (key, action, log, revision, stale) = match &operation.last().what {
-            What::Create(change) => changed(change, Action::Create(value(change))),
-            What::Write(change) => changed(change, Action::Write(value(change))),
-            What::Cas(change) => {
+            Payload::Create(change) => changed(change, Action::Create(value(change))),
+            Payload::Write(change) => changed(change, Action::Write(value(change))),
+            Payload::Cas(change) => {
                 let expected = change.expected.clone().unwrap_or_default();
                 changed(change, Action::Cas(expected, value(change)))
             }
-            What::Delete(change) => changed(change, Action::Delete),
-            What::Read(seen) | What::StaleRead(seen) if outcome == Outcome::Done => {
-                let stale = matches!(operation.last().what, What::StaleRead(_));
+            Payload::Delete(change) => changed(change, Action::Delete),
+            Payload::Read(seen) | Payload::StaleRead(seen) if outcome == Outcome::Done => {
+                let stale = matches!(operation.last().what, Payload::StaleRead(_));
                 (&seen.key, Action::Read(seen.value.clone()), seen.log, seen.revision, stale)
             }
             _ => continue,

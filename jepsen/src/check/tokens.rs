@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Finding;
-use crate::history::{Operation, Outcome, What};
+use crate::history::{Operation, Outcome, Payload};
 
 /// Observations of one token.
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Finding {
     let mut finding = Finding::new("tokens", "enrollment requests");
     let mut tokens: BTreeMap<&str, Token<'_>> = BTreeMap::new();
     for operation in operations {
-        let What::Enroll(enrollment) = &operation.last().what else { continue };
+        let Payload::Enroll(enrollment) = &operation.last().what else { continue };
         finding.checked += 1;
         let token = tokens.entry(&enrollment.token).or_default();
         token.uses_max = enrollment.uses_max;

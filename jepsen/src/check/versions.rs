@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::registers::{Action, Registered, Step};
+use super::registers::{Action, RegisterHistories, Step};
 use super::{Finding, Verdict};
 use crate::history::Outcome;
 
@@ -23,7 +23,7 @@ pub(super) struct Versions {
     pub(super) wrong: BTreeSet<String>,
 }
 
-pub(super) fn check(registers: &Registered) -> Versions {
+pub(super) fn check(registers: &RegisterHistories) -> Versions {
     let mut finding = Finding::new("versions", "operations");
     finding.checked = registers.values().map(|steps| steps.len() as u64).sum();
     time(registers, &mut finding);
@@ -39,7 +39,7 @@ pub(super) fn check(registers: &Registered) -> Versions {
 }
 
 /// Checks that no operation has a lower index than one that ended before it began.
-fn time(registers: &Registered, finding: &mut Finding) {
+fn time(registers: &RegisterHistories, finding: &mut Finding) {
     let placed = |step: &&Step| step.log.is_some() && !step.stale && !is_absence(step);
     let mut by_begin: Vec<_> = registers.values().flatten().filter(placed).collect();
     let mut by_end = by_begin.clone();

@@ -16,7 +16,7 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 
 /// A complete HTTP response from a gateway node.
 #[derive(Clone, Debug, Default)]
-pub struct Answer {
+pub struct Response {
     /// The response's HTTP status code.
     pub status: u16,
     /// Headers, with lowercase names.
@@ -25,7 +25,7 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     /// Returns the body as JSON, or `null` if it isn't valid JSON.
     #[must_use]
     pub fn json(&self) -> Value {
@@ -60,14 +60,14 @@ impl Answer {
 
 /// Why no response was received.
 #[derive(Clone, Debug)]
-pub enum Silence {
+pub enum TransportError {
     /// Nothing was sent.
     NotSent(String),
     /// The request was sent, and may have been applied.
     Lost(String),
 }
 
-impl std::fmt::Display for Silence {
+impl std::fmt::Display for TransportError {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NotSent(reason) => write!(formatter, "not sent: {reason}"),
@@ -105,7 +105,7 @@ impl Client {
     }
 
     /// Switches to another node.
-    pub fn turn_to(&mut self, address: SocketAddr) {
+    pub fn switch_to(&mut self, address: SocketAddr) {
         if self.address != address {
             self.address = address;
             self.connection = None;
@@ -116,7 +116,7 @@ impl Client {
     ///
     /// # Errors
     /// No response arrives before the timeout.
-    pub fn get(&mut self, path: &str) -> Result<Answer, Silence> {
+    pub fn get(&mut self, path: &str) -> Result<Response, TransportError> {
         self.send(&Request { method: "GET", path, headers: &[], body: None })
     }
 
@@ -124,13 +124,13 @@ impl Client {
     ///
     /// # Errors
     /// No response arrives before the timeout.
-    pub fn send(&mut self, request: &Request<'_>) -> Result<Answer, Silence> {
+    pub fn send(&mut self, request: &Request<'_>) -> Result<Response, TransportError> {
         let until = Instant::now() + self.timeout;
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect()?,
         };
-        let lost = |error: std::io::Error| Silence::Lost(error.to_string());
+        let lost = |error: std::io::Error| TransportError::Lost(error.to_string());
         let body = request.body.map(Value::to_string).unwrap_or_default();
         let mut head = format!(
             "{} {} HTTP/1.1\r\nhost: {}\r\ncontent-length: {}\r\n",
@@ -157,8 +157,8 @@ impl Client {
         Ok(response)
     }
 
-    fn connect(&self) -> Result<BufReader<TcpStream>, Silence> {
-        let failed = |error: std::io::Error| Silence::NotSent(error.to_string());
+    fn connect(&self) -> Result<BufReader<TcpStream>, TransportError> {
+        let failed = |error: std::io::Error| TransportError::NotSent(error.to_string());
         let timeout = CONNECT_TIMEOUT.min(self.timeout);
         let stream = TcpStream::connect_timeout(&self.address, timeout).map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
@@ -167,8 +167,8 @@ impl Client {
     }
 }
 
-fn receive(connection: &mut BufReader<TcpStream>, until: Instant) -> std::io::Result<Answer> {
-    let mut response = Answer::default();
+fn receive(connection: &mut BufReader<TcpStream>, until: Instant) -> std::io::Result<Response> {
+    let mut response = Response::default();
     let status = line(connection, until)?;
     response.status =
         status.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(|| {

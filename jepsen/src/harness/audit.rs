@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::network::Place;
+use super::network::HostIndex;
 use crate::history::{AuditEntry, AuditPage};
 
 const PAGE: usize = 1_000;
@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 ///
 /// # Errors
 /// The node doesn't respond in time.
-pub fn chain(cluster: &Cluster, host: Place, name: &str) -> Result<AuditPage> {
+pub fn chain(cluster: &Cluster, host: HostIndex, name: &str) -> Result<AuditPage> {
     let path = if name.is_empty() { "/cluster/audit" } else { &format!("/orgs/{name}/audit") };
     let mut entries: Vec<AuditEntry> = Vec::new();
     loop {
@@ -37,7 +37,7 @@ pub fn chain(cluster: &Cluster, host: Place, name: &str) -> Result<AuditPage> {
     Ok(AuditPage { chain: name.to_owned(), node, entries })
 }
 
-fn get_json(host: Place, path: &str) -> Result<Value> {
+fn get_json(host: HostIndex, path: &str) -> Result<Value> {
     let until = std::time::Instant::now() + TIMEOUT;
     loop {
         let failure = match Cluster::client(host).get(path) {

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, bail};
 use serde_json::{Value, json};
 
-use super::api::{Answer, Client, Request};
+use super::api::{Response, Client, Request};
 use super::disk::Disk;
-use super::network::{self, Network, Place};
+use super::network::{self, Network, HostIndex};
 use super::node::{ALLOW_PLAIN_HTTP, Node};
 use super::recorder::Recorder;
 use super::{cgroup, files, isolation};
-use crate::history::{ProcessSeen, What};
+use crate::history::{ProcessSeen, Payload};
 
 /// The admin token.
 pub const ADMIN_TOKEN: &str = "canary-admin-token-6f1d2c";
@@ -71,7 +71,7 @@ pub struct Member {
     /// The member's node ID.
     pub id: String,
     /// The index of the member's network namespace, if it has one.
-    pub place: Option<Place>,
+    pub place: Option<HostIndex>,
     /// `leader`, `follower`, `candidate`, `learner` or `down`.
     pub role: String,
     /// True for a voter, false for a learner.
@@ -90,11 +90,11 @@ impl Cluster {
     /// # Errors
     /// The machine lacks a needed program or kernel feature.
     pub fn prepare(plan: &Plan, network: Network, recorder: Recorder) -> Result<Self> {
-        let sinks = Path::new(isolation::ROOM).join("file-sinks");
+        let sinks = Path::new(isolation::MOUNT_ROOT).join("file-sinks");
         std::fs::create_dir_all(&sinks)?;
         let hosts: Vec<_> =
             (0..plan.places).map(|index| network::address(index).to_string()).collect();
-        let secrets = Path::new(isolation::ROOM).join("tls");
+        let secrets = Path::new(isolation::MOUNT_ROOT).join("tls");
         files::certificates(&secrets, &hosts)?;
         let peers: Vec<_> =
             hosts.iter().take(plan.first).map(|host| format!("{host}:{PEER_PORT}")).collect();
@@ -102,7 +102,7 @@ impl Cluster {
         let mut nodes = Vec::new();
         for (index, host) in hosts.iter().enumerate() {
             let name = network.name(index);
-            let disk = Disk::make(name).with_context(|| format!("create the disk of {name}"))?;
+            let disk = Disk::create(name).with_context(|| format!("create the disk of {name}"))?;
             let data = disk.mount.join("data").display().to_string();
             let log = plan.directory.join(format!("{name}.log"));
             let mut node = Node::new(name, disk, log, plan.binary.clone(), network.enter(index));
@@ -138,7 +138,7 @@ impl Cluster {
             }
             node.environment.extend(plan.environment.clone());
             if plan.clocks {
-                node.fake_clock(&Path::new(isolation::ROOM).join(format!("{name}.clock")))?;
+                node.fake_clock(&Path::new(isolation::MOUNT_ROOT).join(format!("{name}.clock")))?;
             }
             node.wanted = index < plan.first;
             nodes.push(Mutex::new(node));
@@ -168,24 +168,24 @@ impl Cluster {
     }
 
     /// Locks a node, so that no other thread acts on it concurrently.
-    pub fn node(&self, host: Place) -> MutexGuard<'_, Node> {
+    pub fn node(&self, host: HostIndex) -> MutexGuard<'_, Node> {
         self.nodes[host].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the number of node slots.
     #[must_use]
-    pub fn places(&self) -> usize {
+    pub fn node_count(&self) -> usize {
         self.nodes.len()
     }
 
     /// The control group of a node.
     #[must_use]
-    pub fn group(&self, host: Place) -> cgroup::Group {
+    pub fn group(&self, host: HostIndex) -> cgroup::Group {
         cgroup::Group::of(self.network.name(host))
     }
 
     /// Attributes this node's exits to a fault, from now until a while after `duration`.
-    pub fn excuse(&self, host: Place, duration: Duration) {
+    pub fn expect_exits(&self, host: HostIndex, duration: Duration) {
         let until = Instant::now() + duration + EXIT_GRACE_PERIOD;
         let mut excuses = self.excuses.lock().unwrap_or_else(PoisonError::into_inner);
         excuses[host] = excuses[host].max(Some(until));
@@ -198,16 +198,16 @@ impl Cluster {
             for host in 0..self.nodes.len() {
                 // Skip a node that another thread has locked.
                 let Ok(mut node) = self.nodes[host].try_lock() else { continue };
-                if let Some(status) = node.ended() {
+                if let Some(status) = node.take_exit_status() {
                     let excuses = self.excuses.lock().unwrap_or_else(PoisonError::into_inner);
                     let excused = excuses[host].is_some_and(|until| Instant::now() < until);
                     let seen = ProcessSeen {
                         node: node.name.clone(),
                         event: "ended".to_owned(),
-                        detail: format!("{status}: {}", node.last_words()),
+                        detail: format!("{status}: {}", node.last_log_line()),
                         excused,
                     };
-                    self.recorder.saw("supervisor", What::Process(seen));
+                    self.recorder.record_observation("supervisor", Payload::Process(seen));
                 }
                 if node.wanted && node.pid().is_none() && node.start().is_err() {
                     // The node's disk may be temporarily unavailable; the next iteration retries.
@@ -228,13 +228,13 @@ impl Cluster {
 
     /// Returns the address of a node's API.
     #[must_use]
-    pub fn address(host: Place) -> SocketAddr {
+    pub fn address(host: HostIndex) -> SocketAddr {
         SocketAddr::new(network::address(host), HTTP_PORT)
     }
 
     /// Returns a client for the harness's own requests to a node.
     #[must_use]
-    pub fn client(host: Place) -> Client {
+    pub fn client(host: HostIndex) -> Client {
         Client::new(Self::address(host), ADMIN_TOKEN, REQUEST_TIMEOUT)
     }
 
@@ -248,7 +248,7 @@ impl Cluster {
         path: &str,
         body: Option<&Value>,
         limit: Duration,
-    ) -> Result<Answer> {
+    ) -> Result<Response> {
         let until = Instant::now() + limit;
         let key = format!("harness-{}", self.recorder.now());
         let headers = [("idempotency-key", key)];
@@ -273,7 +273,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The node doesn't return the cluster status.
-    pub fn members_at(&self, host: Place) -> Result<Vec<Member>> {
+    pub fn members_at(&self, host: HostIndex) -> Result<Vec<Member>> {
         let response = Self::client(host).get("/cluster?consistency=stale");
         let response = response.map_err(|silence| anyhow!("{silence}"))?;
         if response.status != 200 {
@@ -323,7 +323,7 @@ impl Cluster {
     ///
     /// # Errors
     /// No node reports a leader within `limit`.
-    pub fn leader(&self, limit: Duration) -> Result<Place> {
+    pub fn leader(&self, limit: Duration) -> Result<HostIndex> {
         let members = self.members(limit)?;
         let leads = members.iter().filter(|member| member.role == "leader");
         leads.max_by_key(|member| member.term).and_then(|member| member.place).context("no leader")
@@ -333,7 +333,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The replacement isn't finished within `limit`.
-    pub fn replace(&self, host: Place, limit: Duration) -> Result<()> {
+    pub fn replace(&self, host: HostIndex, limit: Duration) -> Result<()> {
         let until = Instant::now() + limit;
         {
             let mut node = self.node(host);

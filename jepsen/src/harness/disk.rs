@@ -37,8 +37,8 @@ impl Disk {
     ///
     /// # Errors
     /// The image can't be created, formatted or mounted.
-    pub fn make(name: &str) -> Result<Self> {
-        let root = Path::new(isolation::ROOM);
+    pub fn create(name: &str) -> Result<Self> {
+        let root = Path::new(isolation::MOUNT_ROOT);
         let image = root.join(format!("{name}.img"));
         let file = File::create(&image).context("create a disk image")?;
         file.set_len(IMAGE_MIB << 20).context("resize a disk image")?;
@@ -82,7 +82,7 @@ impl Disk {
         Err(last.unwrap_or_else(|| anyhow!("unmount {mount}")))
     }
 
-    /// Copies the disk's image for [`Self::set_back`]. The disk's node must be stopped.
+    /// Copies the disk's image for [`Self::roll_back`]. The disk's node must be stopped.
     ///
     /// # Errors
     /// The file system can't be unmounted, copied or mounted again.
@@ -97,7 +97,7 @@ impl Disk {
     ///
     /// # Errors
     /// The file system can't be unmounted or mounted again, or there is no copy.
-    pub fn set_back(&mut self) -> Result<()> {
+    pub fn roll_back(&mut self) -> Result<()> {
         self.unmount()?;
         std::fs::rename(self.copy(), &self.image).context("restore the copy of a disk image")?;
         self.mount()
@@ -234,7 +234,7 @@ impl Disk {
 /// The archive can't be written.
 pub fn keep(archive: &Path) -> Result<()> {
     let archive = archive.display();
-    let pack = format!("cd {} && tar --sparse -czf '{archive}' *.img", isolation::ROOM);
+    let pack = format!("cd {} && tar --sparse -czf '{archive}' *.img", isolation::MOUNT_ROOT);
     run("sh", &["-c", &pack]).context("archive the disk images")?;
     Ok(())
 }

@@ -7,7 +7,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
 use super::recorder::Recorder;
 use super::webhook::delivery;
-use crate::history::{Delivery, What};
+use crate::history::{Delivery, Payload};
 
 /// Writes a CA and one certificate for all hosts: `ca.pem`, `node.pem`, `node.key`.
 ///
@@ -55,7 +55,7 @@ pub fn collect(root: &Path, sink: &str, recorder: &Recorder) -> Result<usize> {
         for line in raw_lines.filter_map(|line| line.strip_suffix(b"\n")) {
             let delivery = delivery(line).with_context(|| format!("in {}", path.display()))?;
             let seen = Delivery { sink: sink.to_owned(), epoch, acknowledged: true, ..delivery };
-            recorder.saw(sink, What::Delivery(seen));
+            recorder.record_observation(sink, Payload::Delivery(seen));
             lines += 1;
         }
     }

@@ -17,7 +17,7 @@ use signal_hook::iterator::Signals;
 use super::{cgroup, command};
 
 /// The directory under which a run's file systems are mounted; empty outside the namespaces.
-pub const ROOM: &str = "/run/pg-jepsen";
+pub const MOUNT_ROOT: &str = "/run/pg-jepsen";
 /// Exit code after a signal.
 pub const INTERRUPTED: i32 = 130;
 
@@ -70,12 +70,12 @@ pub fn run_inside(arguments: &[&str]) -> Result<i32> {
     Ok(if interrupted { INTERRUPTED } else { status.code().unwrap_or(INTERRUPTED) })
 }
 
-/// Mounts an in-memory file system that only this run sees, and creates [`ROOM`] there.
+/// Mounts an in-memory file system that only this run sees, and creates [`MOUNT_ROOT`] there.
 ///
 /// # Errors
 /// The harness's private `/run` can't be mounted.
-pub fn furnish() -> Result<()> {
+pub fn mount_private_run() -> Result<()> {
     command::run("mount", &["-t", "tmpfs", "-o", "size=75%", "pg-jepsen", "/run"])?;
-    std::fs::create_dir_all(ROOM).context("create the run directory")?;
+    std::fs::create_dir_all(MOUNT_ROOT).context("create the run directory")?;
     std::fs::create_dir_all("/run/netns").context("create the network namespace directory")
 }

@@ -24,7 +24,7 @@ const WHOLE_DOCUMENT: u8 = 1;
 type Saved = (String, String, AutoCommit);
 
 /// Mesh nodes of one formation.
-pub struct Field {
+pub struct MeshNodes {
     nodes: Vec<MeshNode>,
 }
 
@@ -36,7 +36,7 @@ struct MeshNode {
 }
 
 /// The workload of a run's mesh nodes.
-pub struct Work<'w> {
+pub struct MeshWorkload<'w> {
     /// The binary whose `mesh-node` command is run.
     pub binary: &'w Path,
     /// The formation's mesh credentials, in base64.
@@ -62,19 +62,19 @@ fn bind(network: &Network, number: usize) -> SocketAddr {
     SocketAddr::new(network::address(network.mesh()), port)
 }
 
-impl Field {
+impl MeshNodes {
     /// Starts `count` mesh nodes.
     ///
     /// # Errors
     /// A process can't be started.
-    pub fn start(network: &Network, count: usize, work: &Work<'_>) -> Result<Self> {
-        let credentials = Path::new(isolation::ROOM).join("credentials");
+    pub fn start(network: &Network, count: usize, work: &MeshWorkload<'_>) -> Result<Self> {
+        let credentials = Path::new(isolation::MOUNT_ROOT).join("credentials");
         std::fs::write(&credentials, work.credentials).context("write the credentials")?;
         let through = network.enter(network.mesh());
         let mut nodes = Vec::new();
         for number in 0..count {
             let name = format!("unit-{number}");
-            let state = Path::new(isolation::ROOM).join(&name);
+            let state = Path::new(isolation::MOUNT_ROOT).join(&name);
             let log = work.directory.join(format!("{name}.log"));
             let out = std::fs::File::create(&log)?;
             // Nodes with the `gentle` profile keep the gateway busy. Nodes that emulate released peat-mesh forget
@@ -160,7 +160,7 @@ impl Field {
     }
 }
 
-impl Drop for Field {
+impl Drop for MeshNodes {
     fn drop(&mut self) {
         for node in &mut self.nodes {
             node.child.kill().ok();

@@ -22,7 +22,7 @@ pub mod mesh;
 pub mod nats;
 pub mod network;
 pub mod node;
-pub mod patience;
+pub mod retry;
 pub mod recorder;
 pub mod secrets;
 pub mod switch;

@@ -12,11 +12,11 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::network::{self, Network};
-use super::patience::until;
+use super::retry::until;
 use super::recorder::Recorder;
 use super::webhook::delivery;
 use super::{command, isolation};
-use crate::history::{Delivery, What};
+use crate::history::{Delivery, Payload};
 
 const PORT: u16 = 4222;
 /// Timeout for the server to start listening.
@@ -42,7 +42,7 @@ impl Nats {
         }
         let through = network.enter(network.sinks());
         let address = SocketAddr::new(network::address(network.sinks()), PORT);
-        let store = Path::new(isolation::ROOM).join("nats");
+        let store = Path::new(isolation::MOUNT_ROOT).join("nats");
         let log = std::fs::File::create(log)?;
         let child = Command::new(&through[0])
             .args(&through[1..])
@@ -101,7 +101,7 @@ impl Nats {
                     let seen = delivery(&STANDARD.decode(data)?)?;
                     let sink = sink.to_owned();
                     let seen = Delivery { sink, acknowledged: true, ..seen };
-                    recorder.saw("nats", What::Delivery(seen));
+                    recorder.record_observation("nats", Payload::Delivery(seen));
                     count += 1;
                 }
                 next = end;

@@ -11,12 +11,12 @@ use anyhow::{Context, Result, anyhow};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::command::{feed, run};
-use super::switch::{Counts, Link, Links, Switch, Wanted};
+use super::switch::{Counts, Link, Links, Switch, SharedSearch};
 use super::system;
 use crate::random::Random;
 
 /// The index of a network namespace: of a gateway node, the clients, the mesh nodes or the sinks.
-pub type Place = usize;
+pub type HostIndex = usize;
 
 /// The namespaces that follow those of the gateway nodes, in order.
 const OTHERS: [&str; 3] = ["clients", "mesh", "sinks"];
@@ -38,7 +38,7 @@ impl Network {
     ///
     /// # Errors
     /// A namespace or device can't be created.
-    pub fn make(nodes: usize, search: Wanted, seed: u64) -> Result<Self> {
+    pub fn create(nodes: usize, search: SharedSearch, seed: u64) -> Result<Self> {
         let mut names: Vec<String> = (1..=nodes).map(|number| format!("n{number}")).collect();
         names.extend(OTHERS.map(str::to_owned));
         let host_count = names.len();
@@ -74,7 +74,7 @@ impl Network {
 
     /// Configures the interface with static neighbor entries, so that a partition doesn't look like an ARP
     /// failure.
-    fn configure(&self, host: Place) -> Result<()> {
+    fn configure(&self, host: HostIndex) -> Result<()> {
         let mut batch = format!(
             "link set lo up\nlink set eth0 address {} mtu 9000\naddr add {}/24 dev eth0\nlink set eth0 up\n",
             hardware(host),
@@ -90,7 +90,7 @@ impl Network {
 
     /// Returns a namespace's name.
     #[must_use]
-    pub fn name(&self, host: Place) -> &str {
+    pub fn name(&self, host: HostIndex) -> &str {
         &self.names[host]
     }
 
@@ -102,25 +102,25 @@ impl Network {
 
     /// Returns the clients' namespace.
     #[must_use]
-    pub fn clients(&self) -> Place {
+    pub fn clients(&self) -> HostIndex {
         self.nodes
     }
 
     /// Returns the mesh nodes' namespace.
     #[must_use]
-    pub fn mesh(&self) -> Place {
+    pub fn mesh(&self) -> HostIndex {
         self.nodes + 1
     }
 
     /// Returns the sinks' namespace.
     #[must_use]
-    pub fn sinks(&self) -> Place {
+    pub fn sinks(&self) -> HostIndex {
         self.nodes + 2
     }
 
     /// Returns the prefix that runs a command in a namespace.
     #[must_use]
-    pub fn enter(&self, host: Place) -> Vec<String> {
+    pub fn enter(&self, host: HostIndex) -> Vec<String> {
         vec!["nsenter".to_owned(), format!("--net=/run/netns/{}", self.name(host)), "--".to_owned()]
     }
 
@@ -128,7 +128,7 @@ impl Network {
     ///
     /// # Errors
     /// The namespace can't be entered, or the thread panics.
-    pub fn within<T: Send>(&self, host: Place, work: impl FnOnce() -> T + Send) -> Result<T> {
+    pub fn within<T: Send>(&self, host: HostIndex, work: impl FnOnce() -> T + Send) -> Result<T> {
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| self.move_to(host).map(|()| work()));
             thread
@@ -143,7 +143,7 @@ impl Network {
     /// A thread can't be spawned.
     pub fn spawn(
         &self,
-        host: Place,
+        host: HostIndex,
         name: &str,
         work: impl FnOnce() + Send + 'static,
     ) -> Result<std::thread::JoinHandle<()>> {
@@ -161,11 +161,11 @@ impl Network {
     ///
     /// # Errors
     /// The namespace can't be entered.
-    pub fn settle(&self, host: Place) -> Result<()> {
+    pub fn move_thread_to(&self, host: HostIndex) -> Result<()> {
         self.move_to(host)
     }
 
-    fn move_to(&self, host: Place) -> Result<()> {
+    fn move_to(&self, host: HostIndex) -> Result<()> {
         let path = format!("/run/netns/{}", self.name(host));
         let namespace = File::open(&path).with_context(|| format!("open {path}"))?;
         move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
@@ -174,7 +174,7 @@ impl Network {
 
     /// Changes links atomically between two frames. If several faults set the same link, the last
     /// change wins.
-    pub fn change(&self, pairs: &[(Place, Place)], change: impl Fn(&mut Link)) {
+    pub fn change(&self, pairs: &[(HostIndex, HostIndex)], change: impl Fn(&mut Link)) {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         for (from, to) in pairs {
             change(&mut links[*from][*to]);
@@ -190,21 +190,21 @@ impl Network {
 
 /// Returns the links between two groups, in both directions.
 #[must_use]
-pub fn between(left: &[Place], right: &[Place]) -> Vec<(Place, Place)> {
+pub fn between(left: &[HostIndex], right: &[HostIndex]) -> Vec<(HostIndex, HostIndex)> {
     let pairs = left.iter().flat_map(|a| right.iter().map(move |b| (*a, *b)));
     pairs.filter(|(a, b)| a != b).flat_map(|(a, b)| [(a, b), (b, a)]).collect()
 }
 
 /// Returns a namespace's IP address.
 #[must_use]
-pub fn address(host: Place) -> IpAddr {
+pub fn address(host: HostIndex) -> IpAddr {
     Ipv4Addr::new(10, 78, 0, number(host)).into()
 }
 
-fn hardware(host: Place) -> String {
+fn hardware(host: HostIndex) -> String {
     format!("02:00:00:00:00:{:02x}", number(host))
 }
 
-fn number(host: Place) -> u8 {
+fn number(host: HostIndex) -> u8 {
     u8::try_from(host + 1).unwrap_or(u8::MAX)
 }

@@ -156,7 +156,7 @@ impl Node {
     }
 
     /// Returns the exit status if the process has exited on its own. Each exit is reported only once.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
+    pub fn take_exit_status(&mut self) -> Option<ExitStatus> {
         let status = self.child.as_mut()?.try_wait().ok()??;
         self.child = None;
         Some(status)
@@ -176,7 +176,7 @@ impl Node {
 
     /// Returns the last nonempty line of the node's log, to explain an exit.
     #[must_use]
-    pub fn last_words(&self) -> String {
+    pub fn last_log_line(&self) -> String {
         let text = std::fs::read_to_string(&self.log).unwrap_or_default();
         text.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default().to_owned()
     }

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 
-use crate::history::{Event, Kind, What};
+use crate::history::{Event, Kind, Payload};
 
 /// A handle for recording events. Cheap to clone.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ impl Recorder {
     }
 
     /// Records an event with the current time.
-    pub fn note(&self, process: &str, kind: Kind, what: What) {
+    pub fn record(&self, process: &str, kind: Kind, what: Payload) {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         // The timestamp is taken under the lock, so that the history is in chronological order.
         let (index, time) = (inner.events.len() as u64, self.now());
@@ -53,12 +53,12 @@ impl Recorder {
     }
 
     /// Records an observation that isn't an operation.
-    pub fn saw(&self, process: &str, what: What) {
-        self.note(process, Kind::Info, what);
+    pub fn record_observation(&self, process: &str, what: Payload) {
+        self.record(process, Kind::Info, what);
     }
 
     /// Calls `look` with all events recorded so far.
-    pub fn look<T>(&self, look: impl FnOnce(&[Event]) -> T) -> T {
+    pub fn with_events<T>(&self, look: impl FnOnce(&[Event]) -> T) -> T {
         look(&self.inner.lock().unwrap_or_else(PoisonError::into_inner).events)
     }
 

@@ -61,7 +61,7 @@ pub struct Counts {
 pub type Links = Arc<Mutex<Vec<Vec<Link>>>>;
 
 /// The secrets that frames are scanned for.
-pub type Wanted = Arc<Mutex<Arc<Search>>>;
+pub type SharedSearch = Arc<Mutex<Arc<Search>>>;
 
 /// The switch's configuration and shared state.
 pub struct Switch {
@@ -73,7 +73,7 @@ pub struct Switch {
     /// secrets.
     pub nodes: usize,
     /// The secrets to scan for, including those created during the run.
-    pub search: Wanted,
+    pub search: SharedSearch,
     /// The names of the secrets found in frames between gateway nodes.
     pub found: Arc<Mutex<std::collections::BTreeSet<String>>>,
     /// The counters that the switch updates while it runs.

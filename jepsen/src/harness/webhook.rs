@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use super::network::{self, Network};
 use super::recorder::Recorder;
-use crate::history::{Delivery, What};
+use crate::history::{Delivery, Payload};
 use crate::random::Random;
 
 /// The receiver's port.
@@ -20,7 +20,7 @@ const PORT: u16 = 8090;
 
 /// How the receiver behaves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Manner {
+pub enum Behavior {
     /// Stores and acknowledges every event.
     #[default]
     Well,
@@ -41,7 +41,7 @@ pub enum Manner {
 /// A running receiver. Cheap to clone.
 #[derive(Clone)]
 pub struct Receiver {
-    behavior: Arc<Mutex<Manner>>,
+    behavior: Arc<Mutex<Behavior>>,
     requests: Arc<AtomicU64>,
     /// Deliveries that were acknowledged.
     pub accepted: Arc<AtomicUsize>,
@@ -83,21 +83,21 @@ impl Receiver {
     }
 
     /// Sets how the receiver treats requests from now on.
-    pub fn behave(&self, behavior: Manner) {
+    pub fn set_behavior(&self, behavior: Behavior) {
         *self.behavior.lock().unwrap_or_else(PoisonError::into_inner) = behavior;
     }
 
     /// Picks a random way for the receiver to misbehave.
     #[must_use]
-    pub fn bad_manner(random: &mut Random) -> Manner {
+    pub fn random_misbehavior(random: &mut Random) -> Behavior {
         match random.below(7) {
-            0 => Manner::Out,
-            1 => Manner::Slow(random.between(50, 1_000)),
-            2 => Manner::Refuses(429),
-            3 => Manner::Refuses(503),
-            4 => Manner::Resets,
-            5 => Manner::AnswersTwice,
-            _ => Manner::ForgetsToAnswer,
+            0 => Behavior::Out,
+            1 => Behavior::Slow(random.between(50, 1_000)),
+            2 => Behavior::Refuses(429),
+            3 => Behavior::Refuses(503),
+            4 => Behavior::Resets,
+            5 => Behavior::AnswersTwice,
+            _ => Behavior::ForgetsToAnswer,
         }
     }
 
@@ -110,16 +110,16 @@ impl Receiver {
             let behavior = *self.behavior.lock().unwrap_or_else(PoisonError::into_inner);
             let number = self.requests.fetch_add(1, Ordering::Relaxed);
             let (stored, acknowledge) = match behavior {
-                Manner::Out => return None,
-                Manner::Refuses(status) if number.is_multiple_of(2) => {
+                Behavior::Out => return None,
+                Behavior::Refuses(status) if number.is_multiple_of(2) => {
                     let head = format!("HTTP/1.1 {status} No\r\nretry-after: 1\r\n");
                     write(&mut stream, &format!("{head}content-length: 0\r\n\r\n"))?;
                     continue;
                 }
-                Manner::Resets | Manner::ForgetsToAnswer if number.is_multiple_of(3) => {
+                Behavior::Resets | Behavior::ForgetsToAnswer if number.is_multiple_of(3) => {
                     (true, false)
                 }
-                Manner::Slow(milliseconds) => {
+                Behavior::Slow(milliseconds) => {
                     std::thread::sleep(Duration::from_millis(milliseconds));
                     (true, true)
                 }
@@ -129,11 +129,11 @@ impl Receiver {
                 self.store(&headers, &body, peer, acknowledge);
             }
             if acknowledge {
-                let twice = behavior == Manner::AnswersTwice && number.is_multiple_of(3);
+                let twice = behavior == Behavior::AnswersTwice && number.is_multiple_of(3);
                 let response = "HTTP/1.1 204 No Content\r\n\r\n";
                 write(&mut stream, &response.repeat(1 + usize::from(twice)))?;
                 self.accepted.fetch_add(1, Ordering::Relaxed);
-            } else if behavior == Manner::Resets {
+            } else if behavior == Behavior::Resets {
                 write(&mut stream, "HTTP/1.1 200 OK\r\ncontent-le")?;
                 return None;
             } else {
@@ -159,7 +159,7 @@ impl Receiver {
             live: true,
             ..seen
         };
-        self.recorder.saw("webhook", What::Delivery(seen));
+        self.recorder.record_observation("webhook", Payload::Delivery(seen));
     }
 }
 

@@ -64,7 +64,7 @@ fn form(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Change, What};
+    use super::super::{Change, Payload};
     use super::*;
 
     #[test]
@@ -74,7 +74,7 @@ mod tests {
             time: index * 10,
             kind,
             process: "client-1".to_owned(),
-            what: What::Write(Change {
+            what: Payload::Write(Change {
                 key: "r".to_owned(),
                 value: Some("a".to_owned()),
                 request: "q".to_owned(),

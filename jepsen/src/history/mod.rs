@@ -40,7 +40,7 @@ pub struct Event {
     pub process: String,
     /// The operation or observation, with its values.
     #[serde(flatten)]
-    pub what: What,
+    pub what: Payload,
 }
 
 /// Whether an event is an invocation, or which kind of completion.
@@ -60,7 +60,7 @@ pub enum Kind {
 /// What an event is about.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "f", content = "value", rename_all = "kebab-case")]
-pub enum What {
+pub enum Payload {
     /// Creates a register.
     Create(Change),
     /// Overwrites a register's value.
@@ -157,7 +157,7 @@ pub mod phase {
     /// The cluster didn't recover in time.
     pub const STUCK: &str = "stuck";
     /// The suite itself failed, and the run was aborted.
-    pub const BROKEN_OFF: &str = "broken off";
+    pub const ABORTED: &str = "broken off";
 }
 
 /// Reads a history.

@@ -6,11 +6,11 @@ use anyhow::Result;
 use ed25519_dalek::{Signer, SigningKey};
 use serde_json::{Value, json};
 
-use super::{Crew, send_once};
+use super::{WorkerGroup, send_once};
 use crate::harness::api::{Client, Request};
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
 use crate::harness::recorder::Recorder;
-use crate::history::{Enrollment, Kind, What};
+use crate::history::{Enrollment, Kind, Payload};
 use crate::random::Random;
 use crate::run::setup::{FORMATION, ORG};
 
@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(900);
 /// # Errors
 /// A thread can't be spawned.
 pub fn add(
-    workers: &mut Crew,
+    workers: &mut WorkerGroup,
     node_count: usize,
     recorder: &Recorder,
     random: &mut Random,
@@ -40,7 +40,7 @@ pub fn add(
         std::thread::sleep(PAUSE);
         round += 1;
         let host = usize::try_from(random.below(node_count as u64)).unwrap_or(0);
-        client.turn_to(Cluster::address(host));
+        client.switch_to(Cluster::address(host));
         let label = format!("round {round}");
         let body = json!({ "app_id": FORMATION, "label": label, "max_uses": USES_MAX });
         let path = format!("/orgs/{ORG}/tokens");
@@ -79,7 +79,7 @@ fn enroll(
         device: name.to_owned(),
         ..Enrollment::default()
     };
-    recorder.note(name, Kind::Invoke, What::Enroll(invocation.clone()));
+    recorder.record(name, Kind::Invoke, Payload::Enroll(invocation.clone()));
     let path = format!("/orgs/{ORG}/formations/{FORMATION}/enroll");
     let body = request(name, seed, token);
     let outcome = send_once(
@@ -88,7 +88,7 @@ fn enroll(
     );
     // 202 means that the device waits for an operator, which must not happen with a token.
     let kind = if outcome.response.status == 202 { Kind::Fail } else { outcome.kind };
-    recorder.note(name, kind, What::Enroll(Enrollment { error: outcome.error, ..invocation }));
+    recorder.record(name, kind, Payload::Enroll(Enrollment { error: outcome.error, ..invocation }));
 }
 
 /// Returns a device's enrollment request: its key, and its signature over the formation and the

@@ -11,17 +11,17 @@ use std::thread::JoinHandle;
 
 use anyhow::{Context, Result};
 
-use crate::harness::api::{Answer, Client, Request, Silence};
+use crate::harness::api::{Response, Client, Request, TransportError};
 use crate::history::Kind;
 
 /// A group of worker threads that run until they are stopped.
 #[derive(Default)]
-pub struct Crew {
+pub struct WorkerGroup {
     running: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
-impl Crew {
+impl WorkerGroup {
     /// Returns an empty group.
     #[must_use]
     pub fn new() -> Self {
@@ -60,7 +60,7 @@ impl Crew {
 /// The classified outcome of one request.
 pub(crate) struct RequestOutcome {
     pub(crate) kind: Kind,
-    pub(crate) response: Answer,
+    pub(crate) response: Response,
     pub(crate) error: Option<String>,
 }
 
@@ -76,10 +76,10 @@ pub(crate) fn send_once(client: &mut Client, request: &Request<'_>) -> RequestOu
         }
         Err(silence) => {
             let kind = match silence {
-                Silence::NotSent(_) => Kind::Fail,
-                Silence::Lost(_) => Kind::Info,
+                TransportError::NotSent(_) => Kind::Fail,
+                TransportError::Lost(_) => Kind::Info,
             };
-            RequestOutcome { kind, response: Answer::default(), error: Some(silence.to_string()) }
+            RequestOutcome { kind, response: Response::default(), error: Some(silence.to_string()) }
         }
     }
 }

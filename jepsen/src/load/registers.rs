@@ -10,12 +10,12 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::json;
 
-use super::{Crew, send_once};
+use super::{WorkerGroup, send_once};
 use crate::harness::api::{Client, Request};
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
-use crate::harness::network::Place;
+use crate::harness::network::HostIndex;
 use crate::harness::recorder::Recorder;
-use crate::history::{Change, Kind, Seen, What};
+use crate::history::{Change, Kind, Seen, Payload};
 use crate::random::Random;
 
 /// Number of clients that share a register.
@@ -47,7 +47,7 @@ struct Shared {
 /// A client that performs register operations sequentially, and records each one.
 struct Worker {
     name: String,
-    home: Place,
+    home: HostIndex,
     node_count: usize,
     group: usize,
     client: Client,
@@ -67,7 +67,7 @@ struct Worker {
 /// # Errors
 /// A thread can't be spawned.
 pub fn add(
-    workers: &mut Crew,
+    workers: &mut WorkerGroup,
     cluster: &Cluster,
     clients: usize,
     pause_ms: u64,
@@ -77,14 +77,14 @@ pub fn add(
     let groups: Vec<Arc<Mutex<Shared>>> =
         (0..=clients.div_ceil(CLIENTS_PER_REGISTER)).map(|_| Arc::default()).collect();
     for number in 0..clients {
-        let home = number % cluster.places();
+        let home = number % cluster.node_count();
         let has_short_timeout = number % SHORT_TIMEOUT_EVERY == SHORT_TIMEOUT_EVERY - 1;
         let group = if has_short_timeout { groups.len() - 1 } else { number % (groups.len() - 1) };
         let timeout = if has_short_timeout { SHORT_TIMEOUT } else { REQUEST_TIMEOUT };
         let mut worker = Worker {
             name: format!("client-{number}"),
             home,
-            node_count: cluster.places(),
+            node_count: cluster.node_count(),
             group,
             client: Client::new(Cluster::address(home), ADMIN_TOKEN, timeout),
             random: Random::seeded(random.number()),
@@ -110,7 +110,7 @@ impl Worker {
         } else {
             usize::try_from(self.random.below(self.node_count as u64)).unwrap_or(0)
         };
-        self.client.turn_to(Cluster::address(host));
+        self.client.switch_to(Cluster::address(host));
         let key = self.register();
         let known = self.known.clone().filter(|(register, ..)| *register == key);
         let kind = match (self.random.below(100), known) {
@@ -149,9 +149,9 @@ impl Worker {
     }
 
     fn read(&mut self, key: &str, stale: bool) -> Kind {
-        let what = |seen| if stale { What::StaleRead(seen) } else { What::Read(seen) };
+        let what = |seen| if stale { Payload::StaleRead(seen) } else { Payload::Read(seen) };
         let invocation = Seen { key: key.to_owned(), ..Seen::default() };
-        self.recorder.note(&self.name, Kind::Invoke, what(invocation.clone()));
+        self.recorder.record(&self.name, Kind::Invoke, what(invocation.clone()));
         let suffix = if stale { "?consistency=stale" } else { "" };
         let response = self.client.get(&format!("/orgs/{key}{suffix}"));
         let (kind, seen) = match response {
@@ -173,7 +173,7 @@ impl Worker {
             Ok(response) => (Kind::Fail, Seen { error: Some(response.summary()), ..invocation }),
             Err(silence) => (Kind::Fail, Seen { error: Some(silence.to_string()), ..invocation }),
         };
-        self.recorder.note(&self.name, kind, what(seen));
+        self.recorder.record(&self.name, kind, what(seen));
         kind
     }
 
@@ -190,10 +190,10 @@ impl Worker {
             ..Change::default()
         };
         let what = |change| match how {
-            "create" => What::Create(change),
-            "write" => What::Write(change),
-            "cas" => What::Cas(change),
-            _ => What::Delete(change),
+            "create" => Payload::Create(change),
+            "write" => Payload::Write(change),
+            "cas" => Payload::Cas(change),
+            _ => Payload::Delete(change),
         };
         let path = format!("/orgs/{key}");
         let (method, path, body) = match how {
@@ -203,7 +203,7 @@ impl Worker {
         };
         let mut headers = vec![("x-request-id", id)];
         headers.extend(expected.map(|(_, revision)| ("if-match", format!("\"{revision}\""))));
-        self.recorder.note(&self.name, Kind::Invoke, what(invocation.clone()));
+        self.recorder.record(&self.name, Kind::Invoke, what(invocation.clone()));
         let request = Request { method, path, headers: &headers, body: body.as_ref() };
         let outcome = send_once(&mut self.client, &request);
         let log = outcome.response.log().filter(|_| outcome.kind == Kind::Ok);
@@ -212,7 +212,7 @@ impl Worker {
             200 | 201 | 409 => self.missing = false,
             _ => {}
         }
-        self.recorder.note(
+        self.recorder.record(
             &self.name,
             outcome.kind,
             what(Change { log, error: outcome.error, ..invocation }),

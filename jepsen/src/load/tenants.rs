@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Crew, send_once};
+use super::{WorkerGroup, send_once};
 use crate::harness::api::{Client, Request};
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
 use crate::harness::recorder::Recorder;
-use crate::history::{EntitySeen, Kind, What};
+use crate::history::{EntitySeen, Kind, Payload};
 use crate::random::Random;
 
 /// The request timeout.
@@ -30,7 +30,7 @@ type Records = Arc<Mutex<Vec<(String, String, String)>>>;
 /// # Errors
 /// A thread can't be spawned.
 pub fn add(
-    workers: &mut Crew,
+    workers: &mut WorkerGroup,
     node_count: usize,
     recorder: &Recorder,
     random: &mut Random,
@@ -57,11 +57,11 @@ pub fn add(
             if records.is_empty() {
                 return;
             }
-            client.turn_to(Cluster::address(random_node(node_count, &mut random)));
+            client.switch_to(Cluster::address(random_node(node_count, &mut random)));
             let (tenant, entity, path) = random.one(&records).clone();
             let invocation =
                 EntitySeen { tenant, entity, step: "look".to_owned(), ..EntitySeen::default() };
-            recorder.note(&name, Kind::Invoke, What::Entity(invocation.clone()));
+            recorder.record(&name, Kind::Invoke, Payload::Entity(invocation.clone()));
             let (kind, seen) = match client.get(&path) {
                 Ok(response) if response.status == 200 => (
                     Kind::Ok,
@@ -72,7 +72,7 @@ pub fn add(
                 }
                 _ => (Kind::Fail, invocation),
             };
-            recorder.note(&name, kind, What::Entity(seen));
+            recorder.record(&name, kind, Payload::Entity(seen));
         })?;
     }
     Ok(())
@@ -97,7 +97,7 @@ impl TenantWriter {
     fn run_lifecycle(&mut self) {
         self.number += 1;
         let tenant = format!("t{}", self.number);
-        self.client.turn_to(Cluster::address(random_node(self.node_count, &mut self.random)));
+        self.client.switch_to(Cluster::address(random_node(self.node_count, &mut self.random)));
         let path = format!("/orgs/{tenant}");
         let body = json!({ "org_id": tenant, "display_name": tenant });
         if self.send_once(&tenant, "", ("POST", "/orgs", Some(&body))).is_none() {
@@ -147,12 +147,12 @@ impl TenantWriter {
             request: request.clone(),
             ..EntitySeen::default()
         };
-        self.recorder.note("tenants", Kind::Invoke, What::Entity(invocation.clone()));
+        self.recorder.record("tenants", Kind::Invoke, Payload::Entity(invocation.clone()));
         let headers = [("x-request-id", request)];
         let outcome =
             send_once(&mut self.client, &Request { method, path, headers: &headers, body });
         let log = outcome.response.log().filter(|_| outcome.kind == Kind::Ok);
-        self.recorder.note("tenants", outcome.kind, What::Entity(EntitySeen { log, ..invocation }));
+        self.recorder.record("tenants", outcome.kind, Payload::Entity(EntitySeen { log, ..invocation }));
         (outcome.kind == Kind::Ok).then(|| outcome.response.json())
     }
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::Value;
 
-use super::Crew;
+use super::WorkerGroup;
 use crate::harness::api::Client;
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster, Member};
 use crate::harness::recorder::Recorder;
-use crate::history::{CursorSeen, MemberSeen, What};
+use crate::history::{CursorSeen, MemberSeen, Payload};
 
 /// Interval between polls of the members.
 const MEMBERS_PAUSE: Duration = Duration::from_millis(200);
@@ -24,13 +24,13 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// # Errors
 /// A thread can't be spawned.
 pub fn add(
-    workers: &mut Crew,
+    workers: &mut WorkerGroup,
     cluster: &Arc<Cluster>,
     org: &str,
     sinks: &[(String, String)],
     recorder: &Recorder,
 ) -> Result<()> {
-    let node_count = cluster.places();
+    let node_count = cluster.node_count();
     let (watched, notes) = (Arc::clone(cluster), recorder.clone());
     let mut turn = 0;
     workers.add("members", move || {
@@ -49,11 +49,11 @@ pub fn add(
     let mut turn = 0;
     workers.add("cursors", move || {
         turn += 1;
-        client.turn_to(Cluster::address(turn % node_count));
+        client.switch_to(Cluster::address(turn % node_count));
         for (sink, path) in &paths {
             let Ok(response) = client.get(path) else { continue };
             if let Some(seen) = cursor(sink, &response.json(), response.log()) {
-                notes.saw("cursors", What::Cursor(seen));
+                notes.record_observation("cursors", Payload::Cursor(seen));
             }
         }
         std::thread::sleep(CURSORS_PAUSE);
@@ -72,7 +72,7 @@ pub fn note(members: &[Member], cluster: &Cluster, recorder: &Recorder) {
             applied: member.applied,
             state: member.state.clone(),
         };
-        recorder.saw("members", What::Member(seen));
+        recorder.record_observation("members", Payload::Member(seen));
     }
 }
 

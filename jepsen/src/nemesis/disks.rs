@@ -8,8 +8,8 @@ use rustix::process::Signal;
 
 use super::{Attempt, NotInstalled, World, installed, processes};
 use crate::harness::cluster::Cluster;
-use crate::harness::network::Place;
-use crate::harness::patience::until;
+use crate::harness::network::HostIndex;
+use crate::harness::retry::until;
 use crate::harness::{cgroup, command};
 use crate::random::Random;
 
@@ -25,7 +25,7 @@ pub(super) fn power_cut(world: &World, duration: Duration, random: &mut Random) 
     hosts.sort_unstable();
     let mut nodes: Vec<_> = hosts.iter().map(|host| world.cluster.node(*host)).collect();
     for host in &hosts {
-        world.cluster.excuse(*host, duration);
+        world.cluster.expect_exits(*host, duration);
     }
     // All nodes are frozen before any disk is cut, so that the power fails for all at once.
     nodes.iter().for_each(|node| node.signal(Signal::STOP));
@@ -78,7 +78,7 @@ impl Drop for Tracer {
 
 pub(super) fn power_cut_at_sync(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let host = world.one(random)?;
-    world.cluster.excuse(host, duration);
+    world.cluster.expect_exits(host, duration);
     let number = random.between(1, 60);
     let before = random.percent(50);
     let mut node = world.cluster.node(host);
@@ -87,7 +87,7 @@ pub(super) fn power_cut_at_sync(world: &World, duration: Duration, random: &mut 
     let skip = if before { "retval=0:" } else { "" };
     let tracer = Tracer::attach(pid, &format!("{skip}signal=SIGKILL:when={number}"))?;
     let until = Instant::now() + SYNC_TIMEOUT;
-    while node.ended().is_none() {
+    while node.take_exit_status().is_none() {
         if Instant::now() > until {
             // The node didn't reach the chosen sync in time, so the power is cut now.
             break;
@@ -112,7 +112,7 @@ pub(super) fn full(world: &World, duration: Duration, random: &mut Random) -> At
     let (hosts, detail) = world.some(random)?;
     let free_mib = *random.one(&[0, 0, 8, 24]);
     for host in &hosts {
-        world.cluster.excuse(*host, duration);
+        world.cluster.expect_exits(*host, duration);
         world.cluster.node(*host).disk.fill_up_to(free_mib)?;
     }
     installed(format!("{detail}, {free_mib} MiB left"), move |world| {
@@ -131,7 +131,7 @@ pub(super) fn sync_fault(world: &World, duration: Duration, random: &mut Random)
             (format!("delay_enter={}", ms * 1_000), format!("every sync is delayed by {ms} ms"))
         }
     };
-    world.cluster.excuse(host, duration);
+    world.cluster.expect_exits(host, duration);
     let pid = world.cluster.node(host).pid().context("the node is not running")?;
     let tracer = Tracer::attach(pid, &inject)?;
     installed(format!("{}: {what}", world.names(&[host])), move |_| {
@@ -151,7 +151,7 @@ pub(super) fn slow(world: &World, duration: Duration, random: &mut Random) -> At
         let node = world.cluster.node(host);
         (node.pid().context("the node is not running")?, node.disk.device_number()?)
     };
-    world.cluster.excuse(host, duration);
+    world.cluster.expect_exits(host, duration);
     let file = "blkio.throttle.write_iops_device";
     group.limit(pid, "blkio", file, &format!("{device} {writes}"))?;
     let detail = format!("{}: {writes} writes per second", world.names(&[host]));
@@ -160,7 +160,7 @@ pub(super) fn slow(world: &World, duration: Duration, random: &mut Random) -> At
 
 pub(super) fn read_only(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let host = world.one(random)?;
-    world.cluster.excuse(host, duration);
+    world.cluster.expect_exits(host, duration);
     let node = world.cluster.node(host);
     node.disk.fail().map_err(|error| NotInstalled::Skipped(format!("{error:#}")))?;
     let detail = node.name.clone();
@@ -178,7 +178,7 @@ pub(super) fn read_only(world: &World, duration: Duration, random: &mut Random) 
 pub(super) fn bit_flip(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let host = world.one(random)?;
     let kind = *random.one(&["sst", "segment"]);
-    world.cluster.excuse(host, duration + REPLACE_TIMEOUT);
+    world.cluster.expect_exits(host, duration + REPLACE_TIMEOUT);
     let mut node = world.cluster.node(host);
     node.kill();
     let flipped = node.disk.flip_bits(kind, random);
@@ -191,7 +191,7 @@ pub(super) fn bit_flip(world: &World, duration: Duration, random: &mut Random) -
 
 pub(super) fn wipe(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let host = world.one(random)?;
-    world.cluster.excuse(host, duration + REPLACE_TIMEOUT);
+    world.cluster.expect_exits(host, duration + REPLACE_TIMEOUT);
     let mut node = world.cluster.node(host);
     node.wanted = false;
     node.kill();
@@ -203,7 +203,7 @@ pub(super) fn wipe(world: &World, duration: Duration, random: &mut Random) -> At
 
 pub(super) fn roll_back(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let host = world.one(random)?;
-    world.cluster.excuse(host, duration + DETECTION_TIMEOUT + REPLACE_TIMEOUT);
+    world.cluster.expect_exits(host, duration + DETECTION_TIMEOUT + REPLACE_TIMEOUT);
     let mut node = world.cluster.node(host);
     node.kill();
     node.disk.keep_copy()?;
@@ -215,7 +215,7 @@ pub(super) fn roll_back(world: &World, duration: Duration, random: &mut Random) 
         {
             let mut node = world.cluster.node(host);
             node.kill();
-            node.disk.set_back()?;
+            node.disk.roll_back()?;
             node.start()?;
         }
         until(DETECTION_TIMEOUT, Duration::from_millis(50), || {
@@ -230,7 +230,7 @@ pub(super) fn roll_back(world: &World, duration: Duration, random: &mut Random) 
     })
 }
 
-fn replace(world: &World, host: Place) -> Result<()> {
-    world.cluster.excuse(host, REPLACE_TIMEOUT);
+fn replace(world: &World, host: HostIndex) -> Result<()> {
+    world.cluster.expect_exits(host, REPLACE_TIMEOUT);
     world.cluster.replace(host, REPLACE_TIMEOUT)
 }

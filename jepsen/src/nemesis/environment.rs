@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Attempt, NotInstalled, World, installed, repeated};
-use crate::harness::webhook::{Manner, Receiver};
+use crate::harness::webhook::{Behavior, Receiver};
 use crate::random::Random;
 
 /// Interval between jumps of a strobing clock.
@@ -46,19 +46,19 @@ pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
 }
 
 pub(super) fn sink(world: &World, random: &mut Random) -> Attempt {
-    let manner = Receiver::bad_manner(random);
-    world.receiver.behave(manner);
+    let manner = Receiver::random_misbehavior(random);
+    world.receiver.set_behavior(manner);
     let detail = match manner {
-        Manner::Well => "is healthy".to_owned(),
-        Manner::Out => "closes every connection".to_owned(),
-        Manner::Slow(ms) => format!("delays responses by {ms} ms"),
-        Manner::Refuses(status) => format!("returns {status} for every second request"),
-        Manner::Resets => "stores every third event, then disconnects mid-response".to_owned(),
-        Manner::ForgetsToAnswer => "stores every third event without acknowledging it".to_owned(),
-        Manner::AnswersTwice => "acknowledges every third event twice".to_owned(),
+        Behavior::Well => "is healthy".to_owned(),
+        Behavior::Out => "closes every connection".to_owned(),
+        Behavior::Slow(ms) => format!("delays responses by {ms} ms"),
+        Behavior::Refuses(status) => format!("returns {status} for every second request"),
+        Behavior::Resets => "stores every third event, then disconnects mid-response".to_owned(),
+        Behavior::ForgetsToAnswer => "stores every third event without acknowledging it".to_owned(),
+        Behavior::AnswersTwice => "acknowledges every third event twice".to_owned(),
     };
     installed(format!("webhook {detail}"), |world| {
-        world.receiver.behave(Manner::Well);
+        world.receiver.set_behavior(Behavior::Well);
         Ok(())
     })
 }

@@ -6,15 +6,15 @@ use anyhow::{Context, Result, bail};
 
 use super::{Attempt, NotInstalled, TARGET_TIMEOUT, World, installed, repeated};
 use crate::harness::cluster::Member;
-use crate::harness::network::{Place, between};
-use crate::harness::patience::until;
+use crate::harness::network::{HostIndex, between};
+use crate::harness::retry::until;
 use crate::random::Random;
 
 /// How long a flapping link stays up, and how long it stays down.
 const FLAP: Duration = Duration::from_millis(200);
 
 /// Cuts these links until the end of the fault.
-fn cut(world: &World, detail: String, pairs: Vec<(Place, Place)>) -> Attempt {
+fn cut(world: &World, detail: String, pairs: Vec<(HostIndex, HostIndex)>) -> Attempt {
     world.cluster.network.change(&pairs, |link| link.cut = true);
     installed(detail, move |world| {
         world.cluster.network.change(&pairs, |link| link.cut = false);
@@ -23,8 +23,8 @@ fn cut(world: &World, detail: String, pairs: Vec<(Place, Place)>) -> Attempt {
 }
 
 /// Returns all nodes except the given one.
-fn others(world: &World, host: Place) -> Vec<Place> {
-    (0..world.cluster.places()).filter(|other| *other != host).collect()
+fn others(world: &World, host: HostIndex) -> Vec<HostIndex> {
+    (0..world.cluster.node_count()).filter(|other| *other != host).collect()
 }
 
 pub(super) fn partition(world: &World, random: &mut Random) -> Attempt {
@@ -71,7 +71,7 @@ pub(super) fn partition(world: &World, random: &mut Random) -> Attempt {
 pub(super) fn one_way(world: &World, random: &mut Random) -> Attempt {
     let leader = world.leader()?;
     let deaf = random.percent(50);
-    let pair = |other: Place| if deaf { (other, leader) } else { (leader, other) };
+    let pair = |other: HostIndex| if deaf { (other, leader) } else { (leader, other) };
     let pairs = others(world, leader).into_iter().map(pair).collect();
     let what = if deaf { "loses all incoming traffic" } else { "loses all outgoing traffic" };
     cut(world, format!("leader {} {what}", world.names(&[leader])), pairs)
@@ -120,7 +120,7 @@ pub(super) fn majority_shift(world: &World, duration: Duration) -> Attempt {
         .collect();
     for host in &voters {
         // The supervisor restarts the killed node.
-        world.cluster.excuse(*host, duration);
+        world.cluster.expect_exits(*host, duration);
         world.cluster.node(*host).kill();
     }
     let then = between(&[successor], &others(world, successor));
@@ -140,7 +140,7 @@ pub(super) fn majority_shift(world: &World, duration: Duration) -> Attempt {
 }
 
 /// Waits until the other nodes see a new leader that has committed entries.
-fn successor(world: &World, deposed: Place) -> Result<Place> {
+fn successor(world: &World, deposed: HostIndex) -> Result<HostIndex> {
     let mut first = None;
     until(TARGET_TIMEOUT, Duration::from_millis(20), || {
         for host in others(world, deposed) {
@@ -176,9 +176,9 @@ pub(super) fn sink_from_follower(world: &World) -> Attempt {
 }
 
 /// Picks either all links of one node, or all links between gateway nodes.
-fn some_links(world: &World, random: &mut Random) -> Result<(Vec<(Place, Place)>, String)> {
+fn some_links(world: &World, random: &mut Random) -> Result<(Vec<(HostIndex, HostIndex)>, String)> {
     if random.percent(50) {
-        let nodes: Vec<_> = (0..world.cluster.places()).collect();
+        let nodes: Vec<_> = (0..world.cluster.node_count()).collect();
         let mut pairs = between(&nodes, &nodes);
         pairs.sort_unstable();
         pairs.dedup();

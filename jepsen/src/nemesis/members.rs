@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{Attempt, World, installed, repeated};
 use crate::harness::cluster::Cluster;
-use crate::harness::network::Place;
+use crate::harness::network::HostIndex;
 use crate::random::Random;
 
 /// Timeout for a request, including retries.
@@ -25,7 +25,7 @@ pub(super) fn membership(world: &World, duration: Duration, random: &mut Random)
     let member = members.iter().find(|member| member.place == Some(host));
     let id = member.context("the node is not a member")?.id.clone();
     let interrupted = members.len() > 3 && random.percent(50);
-    world.cluster.excuse(host, duration + REJOIN_TIMEOUT);
+    world.cluster.expect_exits(host, duration + REJOIN_TIMEOUT);
     let leader = world.leader()?;
     let path = format!("/cluster/members/{id}");
     let pending = {
@@ -34,7 +34,7 @@ pub(super) fn membership(world: &World, duration: Duration, random: &mut Random)
     };
     if interrupted && leader != host {
         std::thread::sleep(Duration::from_millis(random.between(1, 40)));
-        world.cluster.excuse(leader, duration);
+        world.cluster.expect_exits(leader, duration);
         world.cluster.node(leader).kill();
     }
     // After a lost response, the retry reports that the member is already gone. Either result is fine.
@@ -44,8 +44,8 @@ pub(super) fn membership(world: &World, duration: Duration, random: &mut Random)
     installed(format!("{} {how}{also}", world.names(&[host])), move |world| rejoin(world, host))
 }
 
-fn rejoin(world: &World, host: Place) -> Result<()> {
-    world.cluster.excuse(host, REJOIN_TIMEOUT);
+fn rejoin(world: &World, host: HostIndex) -> Result<()> {
+    world.cluster.expect_exits(host, REJOIN_TIMEOUT);
     world.cluster.replace(host, REJOIN_TIMEOUT)
 }
 
@@ -68,7 +68,7 @@ pub(super) fn transfer_storm() -> Attempt {
                 body: Some(&body),
             };
             // Rejected transfers are expected during the storm.
-            Cluster::client(turn % world.cluster.places()).send(&request).ok();
+            Cluster::client(turn % world.cluster.node_count()).send(&request).ok();
             Ok(())
         },
         |_| Ok(()),

@@ -24,13 +24,13 @@ use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use crate::harness::cluster::Cluster;
-use crate::harness::network::Place;
+use crate::harness::network::HostIndex;
 use crate::harness::recorder::Recorder;
 use crate::harness::webhook::Receiver;
-use crate::history::{FaultSeen, Kind, What};
+use crate::history::{FaultSeen, Kind, Payload};
 use crate::random::Random;
 
-pub use schedule::{Planned, Schedule, schedule};
+pub use schedule::{PlannedFault, Schedule, schedule};
 
 /// Fault classes, in catalog order.
 #[derive(
@@ -100,7 +100,7 @@ impl Class {
 
     /// Whether faults of this class may overlap with node faults.
     #[must_use]
-    pub fn is_around(self) -> bool {
+    pub fn may_overlap(self) -> bool {
         matches!(self, Self::SlowLink | Self::BadLink | Self::Clock | Self::Sink)
     }
 }
@@ -169,7 +169,7 @@ const TARGET_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Runs one lane of a schedule. Each fault begins when due, or when the previous fault is over.
 /// Faults that would begin after the end are skipped.
-pub fn run(world: &World, lane: &[Planned], began: Instant, length: Duration) {
+pub fn run(world: &World, lane: &[PlannedFault], began: Instant, length: Duration) {
     for planned in lane {
         if began.elapsed() > length {
             let reason = "earlier faults took too long".to_owned();
@@ -182,13 +182,13 @@ pub fn run(world: &World, lane: &[Planned], began: Instant, length: Duration) {
     }
 }
 
-fn note(world: &World, planned: &Planned, kind: Kind, step: &str, detail: String) {
+fn note(world: &World, planned: &PlannedFault, kind: Kind, step: &str, detail: String) {
     let (class, step) = (planned.class.name(), step.to_owned());
     let seen = FaultSeen { number: planned.number, class, detail, step };
-    world.recorder.note(&format!("fault-{}", planned.number), kind, What::Fault(seen));
+    world.recorder.record(&format!("fault-{}", planned.number), kind, Payload::Fault(seen));
 }
 
-fn one(world: &World, planned: &Planned) {
+fn one(world: &World, planned: &PlannedFault) {
     let note = |kind, step: &str, detail| note(world, planned, kind, step, detail);
     note(Kind::Invoke, "begin", planned.describe());
     let mut random = Random::seeded(planned.seed);
@@ -216,7 +216,7 @@ fn one(world: &World, planned: &Planned) {
     }
 }
 
-fn install(world: &World, planned: &Planned, duration: Duration, random: &mut Random) -> Attempt {
+fn install(world: &World, planned: &PlannedFault, duration: Duration, random: &mut Random) -> Attempt {
     match planned.class {
         Class::Kill => processes::kill(world, duration, random),
         Class::Pause => processes::pause(world, duration, random),
@@ -247,20 +247,20 @@ fn install(world: &World, planned: &Planned, duration: Duration, random: &mut Ra
 }
 
 impl World {
-    fn leader(&self) -> Result<Place> {
+    fn leader(&self) -> Result<HostIndex> {
         self.cluster.leader(TARGET_TIMEOUT)
     }
 
     /// Returns the nodes that should be running, in random order.
-    fn nodes(&self, random: &mut Random) -> Vec<Place> {
+    fn nodes(&self, random: &mut Random) -> Vec<HostIndex> {
         let mut hosts: Vec<_> =
-            (0..self.cluster.places()).filter(|host| self.cluster.node(*host).wanted).collect();
+            (0..self.cluster.node_count()).filter(|host| self.cluster.node(*host).wanted).collect();
         random.shuffle(&mut hosts);
         hosts
     }
 
     /// Picks the leader or, half of the time, another node.
-    fn one(&self, random: &mut Random) -> Result<Place> {
+    fn one(&self, random: &mut Random) -> Result<HostIndex> {
         let leader = self.leader()?;
         let others: Vec<_> =
             self.nodes(random).into_iter().filter(|host| *host != leader).collect();
@@ -272,7 +272,7 @@ impl World {
     }
 
     /// Picks one node, a minority or all nodes, and describes the choice.
-    fn some(&self, random: &mut Random) -> Result<(Vec<Place>, String)> {
+    fn some(&self, random: &mut Random) -> Result<(Vec<HostIndex>, String)> {
         let mut nodes = self.nodes(random);
         let any = *random.one(&["leader", "follower", "minority", "all"]);
         let what = self.variant.as_deref().unwrap_or(any);
@@ -290,7 +290,7 @@ impl World {
         Ok((nodes, format!("{what}: {names}")))
     }
 
-    fn names(&self, hosts: &[Place]) -> String {
+    fn names(&self, hosts: &[HostIndex]) -> String {
         let mut names: Vec<_> = hosts.iter().map(|host| self.cluster.network.name(*host)).collect();
         names.sort_unstable();
         names.join(" ")
@@ -299,8 +299,8 @@ impl World {
     /// Removes all remaining network, clock and sink faults, and resumes or restarts the nodes.
     pub fn heal(&self) {
         self.cluster.network.heal();
-        self.receiver.behave(crate::harness::webhook::Manner::Well);
-        for host in 0..self.cluster.places() {
+        self.receiver.set_behavior(crate::harness::webhook::Behavior::Well);
+        for host in 0..self.cluster.node_count() {
             // Thawing fails for a node that was never frozen, which is harmless.
             self.cluster.group(host).thaw().ok();
             let mut node = self.cluster.node(host);

@@ -9,8 +9,8 @@ use rustix::process::Signal;
 use super::{Attempt, NotInstalled, World, installed};
 use crate::harness::cgroup;
 use crate::harness::cluster::Cluster;
-use crate::harness::network::Place;
-use crate::harness::patience::until;
+use crate::harness::network::HostIndex;
+use crate::harness::retry::until;
 use crate::random::Random;
 
 /// Timeout for a restarted node to become ready.
@@ -21,7 +21,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) fn kill(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let (hosts, detail) = world.some(random)?;
     for host in &hosts {
-        world.cluster.excuse(*host, duration);
+        world.cluster.expect_exits(*host, duration);
         let mut node = world.cluster.node(*host);
         node.wanted = false;
         node.kill();
@@ -33,7 +33,7 @@ pub(super) fn kill(world: &World, duration: Duration, random: &mut Random) -> At
 
 pub(super) fn pause(world: &World, duration: Duration, random: &mut Random) -> Attempt {
     let host = world.one(random)?;
-    world.cluster.excuse(host, duration);
+    world.cluster.expect_exits(host, duration);
     let name = world.names(&[host]);
     if !cgroup::has("freezer") {
         world.cluster.node(host).signal(Signal::STOP);
@@ -50,12 +50,12 @@ pub(super) fn pause(world: &World, duration: Duration, random: &mut Random) -> A
 
 pub(super) fn rolling_restart(world: &World, duration: Duration) -> Attempt {
     let hosts: Vec<_> =
-        (0..world.cluster.places()).filter(|host| world.cluster.node(*host).wanted).collect();
+        (0..world.cluster.node_count()).filter(|host| world.cluster.node(*host).wanted).collect();
     let through = world.previous.as_ref().map_or("", |_| ", each by way of the previous build");
     let detail = format!("{}{through}", world.names(&hosts));
     installed(detail, move |world| {
         for host in hosts {
-            world.cluster.excuse(host, duration + STOP_TIMEOUT);
+            world.cluster.expect_exits(host, duration + STOP_TIMEOUT);
             let own = world.cluster.node(host).binary.clone();
             let builds = world.previous.iter().chain([&own]);
             for build in builds {
@@ -67,12 +67,12 @@ pub(super) fn rolling_restart(world: &World, duration: Duration) -> Attempt {
 }
 
 /// Restarts a node gracefully, as an operator would, and waits until it is ready again.
-fn restart(world: &World, host: Place, build: &Path) -> anyhow::Result<()> {
+fn restart(world: &World, host: HostIndex, build: &Path) -> anyhow::Result<()> {
     let until = Instant::now() + STOP_TIMEOUT;
     {
         let mut node = world.cluster.node(host);
         node.signal(Signal::TERM);
-        while node.pid().is_some() && node.ended().is_none() {
+        while node.pid().is_some() && node.take_exit_status().is_none() {
             if Instant::now() > until {
                 bail!("{} didn't drain in {STOP_TIMEOUT:?}", node.name);
             }
@@ -85,7 +85,7 @@ fn restart(world: &World, host: Place, build: &Path) -> anyhow::Result<()> {
 }
 
 /// Waits until a node reports that it is ready.
-pub(super) fn ready(world: &World, host: Place) -> anyhow::Result<()> {
+pub(super) fn ready(world: &World, host: HostIndex) -> anyhow::Result<()> {
     let ready = until(READY_TIMEOUT, Duration::from_millis(50), || {
         match Cluster::client(host).get("/readyz") {
             Ok(response) if response.status == 200 => Ok(()),
@@ -103,7 +103,7 @@ pub(super) fn starve(world: &World, duration: Duration, random: &mut Random) -> 
     if what != "files" && !cgroup::has(what) {
         return Err(NotInstalled::Skipped(format!("no cgroup v1 controller for {what}")));
     }
-    world.cluster.excuse(host, duration);
+    world.cluster.expect_exits(host, duration);
     if what == "files" {
         // Too few file descriptors to open the database. The node must log the error and exit, and must
         // start once the limit is lifted.
@@ -131,7 +131,7 @@ pub(super) fn starve(world: &World, duration: Duration, random: &mut Random) -> 
     })
 }
 
-fn restart_with_files(world: &World, host: Place, files: Option<u64>) -> anyhow::Result<()> {
+fn restart_with_files(world: &World, host: HostIndex, files: Option<u64>) -> anyhow::Result<()> {
     let mut node = world.cluster.node(host);
     node.kill();
     node.files_max = files;

@@ -7,7 +7,7 @@ use crate::random::Random;
 
 /// A scheduled fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Planned {
+pub struct PlannedFault {
     /// The fault's number in the schedule.
     pub number: usize,
     /// The kind of fault to install.
@@ -24,7 +24,7 @@ pub struct Planned {
     pub seed: u64,
 }
 
-impl Planned {
+impl PlannedFault {
     /// Describes the fault briefly, before its targets are known.
     #[must_use]
     pub fn describe(&self) -> String {
@@ -37,15 +37,15 @@ impl Planned {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule {
     /// Node faults, which run sequentially.
-    pub nodes: Vec<Planned>,
+    pub nodes: Vec<PlannedFault>,
     /// Network, clock and sink faults, which may overlap with node faults.
-    pub around: Vec<Planned>,
+    pub around: Vec<PlannedFault>,
 }
 
 impl Schedule {
     /// Returns all faults, ordered by start time.
     #[must_use]
-    pub fn all(&self) -> Vec<&Planned> {
+    pub fn all(&self) -> Vec<&PlannedFault> {
         let mut all: Vec<_> = self.nodes.iter().chain(&self.around).collect();
         all.sort_by_key(|planned| (planned.at_ms, planned.number));
         all
@@ -53,9 +53,9 @@ impl Schedule {
 
     /// Returns the schedule with only the faults for which `keep` returns `true`.
     #[must_use]
-    pub fn only(&self, keep: impl Fn(&Planned) -> bool) -> Self {
+    pub fn only(&self, keep: impl Fn(&PlannedFault) -> bool) -> Self {
         let some =
-            |lane: &[Planned]| lane.iter().filter(|planned| keep(planned)).cloned().collect();
+            |lane: &[PlannedFault]| lane.iter().filter(|planned| keep(planned)).cloned().collect();
         Self { nodes: some(&self.nodes), around: some(&self.around) }
     }
 }
@@ -73,7 +73,7 @@ pub fn schedule(classes: &[Class], length_ms: u64, random: &mut Random) -> Sched
     let mut number = 0;
     for around in [false, true] {
         let classes: Vec<_> =
-            classes.iter().copied().filter(|class| class.is_around() == around).collect();
+            classes.iter().copied().filter(|class| class.may_overlap() == around).collect();
         let lane = if around { &mut schedule.around } else { &mut schedule.nodes };
         let mut waiting: Vec<Class> = Vec::new();
         let mut at_ms = random.between(0, 1_000);
@@ -89,7 +89,7 @@ pub fn schedule(classes: &[Class], length_ms: u64, random: &mut Random) -> Sched
                 _ => random.between(800, 5_000),
             };
             let seed = random.number();
-            lane.push(Planned { number, class, variant: None, at_ms, lasts_ms, seed });
+            lane.push(PlannedFault { number, class, variant: None, at_ms, lasts_ms, seed });
             number += 1;
             at_ms += lasts_ms + random.between(RECOVERY_MS / 2, RECOVERY_MS * 3 / 2);
         }
@@ -113,7 +113,7 @@ mod tests {
             assert!(one.all().iter().any(|planned| planned.class == *class), "{class:?}");
         }
         for lane in [&one.nodes, &one.around] {
-            let apart = |pair: &[Planned]| pair[0].at_ms + pair[0].lasts_ms < pair[1].at_ms;
+            let apart = |pair: &[PlannedFault]| pair[0].at_ms + pair[0].lasts_ms < pair[1].at_ms;
             assert!(lane.windows(2).all(apart), "{lane:#?}");
         }
     }

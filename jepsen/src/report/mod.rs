@@ -7,10 +7,10 @@ mod statistics;
 mod timeline;
 
 use crate::check::{Finding, Problem, Verdict};
-use crate::history::{Event, What};
+use crate::history::{Event, Payload};
 
 pub use results::Results;
-pub use statistics::{Fault, Figures, Led, Second};
+pub use statistics::{Fault, Statistics, LeaderPeriod, Second};
 
 /// Maximum number of events shown in full for one problem.
 const EVENTS_SHOWN_MAX: usize = 6;
@@ -142,7 +142,7 @@ fn problems(body: &mut String, events: &[Event], results: &Results) {
     section(body, "Violations", &content);
 }
 
-fn one_problem(events: &[Event], problem: &Problem, open: bool, figures: &Figures) -> String {
+fn one_problem(events: &[Event], problem: &Problem, open: bool, figures: &Statistics) -> String {
     let shown: Vec<&Event> = problem
         .events
         .iter()
@@ -179,7 +179,7 @@ fn marks(events: &[Event], results: &Results) -> Vec<f64> {
     let last = problems.filter_map(|problem| problem.events.last());
     let event = last.filter_map(|index| events.get(usize::try_from(*index).ok()?));
     event
-        .filter(|event| !matches!(event.what, What::Audit(_) | What::Canary(_)))
+        .filter(|event| !matches!(event.what, Payload::Audit(_) | Payload::Canary(_)))
         .map(|event| event.time as f64 / 1e9)
         .collect()
 }
@@ -213,7 +213,7 @@ fn grouped(number: u64) -> String {
     text
 }
 
-fn faults(figures: &Figures) -> String {
+fn faults(figures: &Statistics) -> String {
     let mut rows = String::from(
         "<tr><th class=\"number\">start</th><th class=\"number\">duration</th><th>fault</th><th>details</th>\
          <th class=\"number\">longest write outage</th></tr>",

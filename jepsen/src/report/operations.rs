@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::escape;
-use crate::history::{Event, Operation, Outcome, What, operations};
+use crate::history::{Event, Operation, Outcome, Payload, operations};
 
 /// Number of operations shown before and after the violating operation.
 const BEFORE: usize = 14;
@@ -88,12 +88,12 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
     )
 }
 
-fn register(what: &What) -> Option<&str> {
+fn register(what: &Payload) -> Option<&str> {
     match what {
-        What::Create(change) | What::Write(change) | What::Cas(change) | What::Delete(change) => {
+        Payload::Create(change) | Payload::Write(change) | Payload::Cas(change) | Payload::Delete(change) => {
             Some(&change.key)
         }
-        What::Read(seen) | What::StaleRead(seen) => Some(&seen.key),
+        Payload::Read(seen) | Payload::StaleRead(seen) => Some(&seen.key),
         _ => None,
     }
 }
@@ -101,14 +101,14 @@ fn register(what: &What) -> Option<&str> {
 fn label(operation: &Operation<'_>) -> String {
     let text = |value: &Option<String>| value.clone().unwrap_or_else(|| "nothing".to_owned());
     match &operation.last().what {
-        What::Create(change) => format!("new {}", text(&change.value)),
-        What::Write(change) => format!("= {}", text(&change.value)),
-        What::Cas(change) => format!("{} → {}", text(&change.expected), text(&change.value)),
-        What::Delete(_) => "delete".to_owned(),
-        What::Read(seen) if operation.outcome() == Outcome::Done => {
+        Payload::Create(change) => format!("new {}", text(&change.value)),
+        Payload::Write(change) => format!("= {}", text(&change.value)),
+        Payload::Cas(change) => format!("{} → {}", text(&change.expected), text(&change.value)),
+        Payload::Delete(_) => "delete".to_owned(),
+        Payload::Read(seen) if operation.outcome() == Outcome::Done => {
             format!("saw {}", text(&seen.value))
         }
-        What::StaleRead(seen) if operation.outcome() == Outcome::Done => {
+        Payload::StaleRead(seen) if operation.outcome() == Outcome::Done => {
             format!("stale? {}", text(&seen.value))
         }
         _ => "read".to_owned(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::statistics::Figures;
+use super::statistics::Statistics;
 use crate::check::{Finding, Verdict};
 use crate::settings::Settings;
 
@@ -16,7 +16,7 @@ pub struct Results {
     /// Each checker's finding.
     pub findings: Vec<Finding>,
     /// Statistics for the report.
-    pub figures: Figures,
+    pub figures: Statistics,
     /// The settings with which the run can be repeated.
     pub settings: Settings,
     /// The machine: kernel, date.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{Event, Kind, Operation, Outcome, What, operations, phase};
+use crate::history::{Event, Kind, Operation, Outcome, Payload, operations, phase};
 
 const SECOND: u64 = 1_000_000_000;
 const MILLISECOND: u64 = 1_000_000;
@@ -13,7 +13,7 @@ const FAULT_TAIL: u64 = 2 * SECOND;
 
 /// Statistics of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Figures {
+pub struct Statistics {
     /// The run's length in seconds, without setup and checking.
     pub length_s: f64,
     /// Client operations that succeeded, or were correctly rejected because of the current state.
@@ -33,7 +33,7 @@ pub struct Figures {
     /// Faults, ordered by start time.
     pub faults: Vec<Fault>,
     /// The leaders over time, as the watcher saw them.
-    pub leaders: Vec<Led>,
+    pub leaders: Vec<LeaderPeriod>,
     /// Phases and their start times, in seconds.
     pub phases: Vec<(String, f64)>,
 }
@@ -77,7 +77,7 @@ pub struct Fault {
 
 /// A period during which a node was the leader.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Led {
+pub struct LeaderPeriod {
     /// The leader's name.
     pub name: String,
     /// The Raft term of this leadership.
@@ -92,11 +92,11 @@ fn seconds(time: u64) -> f64 {
     (time / MILLISECOND) as f64 / 1_000.0
 }
 
-impl Figures {
+impl Statistics {
     /// Computes the statistics from a history.
     #[must_use]
     pub fn of(events: &[Event]) -> Self {
-        let end = |event: &&Event| matches!(&event.what, What::Phase(name) if name == phase::DRAINED || name.starts_with(phase::STUCK));
+        let end = |event: &&Event| matches!(&event.what, Payload::Phase(name) if name == phase::DRAINED || name.starts_with(phase::STUCK));
         let end = events.iter().find(end).or_else(|| events.last()).map_or(0, |event| event.time);
         let mut figures = Self { length_s: seconds(end), ..Self::default() };
         figures.seconds = vec![Second::default(); usize::try_from(end / SECOND).unwrap_or(0) + 1];
@@ -110,8 +110,8 @@ impl Figures {
         let mut latencies: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
         for operation in operations(events) {
             let is_change = match operation.asked.what {
-                What::Create(_) | What::Write(_) | What::Cas(_) | What::Delete(_) => true,
-                What::Read(_) | What::StaleRead(_) => false,
+                Payload::Create(_) | Payload::Write(_) | Payload::Cas(_) | Payload::Delete(_) => true,
+                Payload::Read(_) | Payload::StaleRead(_) => false,
                 _ => continue,
             };
             let at = usize::try_from(operation.began() / SECOND).unwrap_or(0);
@@ -152,8 +152,8 @@ impl Figures {
         let mut seen = HashSet::new();
         for event in events {
             match &event.what {
-                What::Phase(name) => self.phases.push((name.clone(), seconds(event.time))),
-                What::Delivery(delivery) => {
+                Payload::Phase(name) => self.phases.push((name.clone(), seconds(event.time))),
+                Payload::Delivery(delivery) => {
                     if seen.insert((&delivery.sink, &delivery.event)) {
                         self.delivered += 1;
                     } else {
@@ -164,11 +164,11 @@ impl Figures {
                         second.delivered += 1;
                     }
                 }
-                What::Member(member) if member.role == "leader" => {
+                Payload::Member(member) if member.role == "leader" => {
                     let now = seconds(event.time);
                     match self.leaders.iter_mut().rev().find(|led| led.term == member.term) {
                         Some(led) => led.to_s = now,
-                        None => self.leaders.push(Led {
+                        None => self.leaders.push(LeaderPeriod {
                             name: member.name.clone(),
                             term: member.term,
                             from_s: now,
@@ -185,12 +185,12 @@ impl Figures {
         let is_change = |event: &&Event| {
             let what = &event.what;
             event.kind == Kind::Ok
-                && matches!(what, What::Create(_) | What::Write(_) | What::Cas(_) | What::Delete(_))
+                && matches!(what, Payload::Create(_) | Payload::Write(_) | Payload::Cas(_) | Payload::Delete(_))
         };
         let changes: Vec<u64> = events.iter().filter(is_change).map(|event| event.time).collect();
         let mut open: HashMap<usize, (usize, u64)> = HashMap::new();
         for event in events {
-            let What::Fault(seen) = &event.what else { continue };
+            let Payload::Fault(seen) = &event.what else { continue };
             if event.kind == Kind::Invoke {
                 continue;
             }
@@ -235,7 +235,7 @@ impl Figures {
 /// Whether a rejection is the correct response: another client won a race, or the record doesn't exist.
 fn is_expected_rejection(operation: &Operation<'_>) -> bool {
     let error = match &operation.last().what {
-        What::Create(change) | What::Write(change) | What::Cas(change) | What::Delete(change) => {
+        Payload::Create(change) | Payload::Write(change) | Payload::Cas(change) | Payload::Delete(change) => {
             change.error.as_deref()
         }
         _ => None,

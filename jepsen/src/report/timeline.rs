@@ -1,6 +1,6 @@
 //! Draws phases, faults, leaders, throughput, latency and deliveries on a shared time axis.
 
-use super::{Figures, escape};
+use super::{Statistics, escape};
 
 const WIDTH: f64 = 1_180.0;
 const LEFT: f64 = 96.0;
@@ -14,14 +14,14 @@ const LABEL: f64 = 7.0;
 const DECADES: f64 = 4.0;
 
 struct Picture<'f> {
-    figures: &'f Figures,
+    figures: &'f Statistics,
     scale: f64,
     y: f64,
     out: String,
 }
 
 /// Draws the timeline, with a line through all rows at each mark.
-pub(super) fn draw(figures: &Figures, marks: &[f64]) -> String {
+pub(super) fn draw(figures: &Statistics, marks: &[f64]) -> String {
     let scale = (WIDTH - LEFT - RIGHT) / figures.length_s.max(1.0);
     let mut picture = Picture { figures, scale, y: 14.0, out: String::new() };
     picture.phases();

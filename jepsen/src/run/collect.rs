@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use anyhow::{Context, Result};
 
 use super::setup::{ORG, Testbed};
-use crate::harness::network::Place;
+use crate::harness::network::HostIndex;
 use crate::harness::{audit, files};
-use crate::history::{CanaryScan, Event, ProcessSeen, What};
+use crate::history::{CanaryScan, Event, ProcessSeen, Payload};
 use crate::random::Random;
 
 /// Maximum number of organization audit chains that are read from one node each.
@@ -18,7 +18,7 @@ const CHAINS_MAX: usize = 60;
 pub(super) fn all(parts: &Testbed, random: &mut Random) -> Result<()> {
     let recorder = &parts.recorder;
     for written in parts.field.truth().context("read what mesh nodes have written")? {
-        recorder.saw("mesh", What::Written(written));
+        recorder.record_observation("mesh", Payload::Written(written));
     }
     let events = parts.cluster.sinks.join(ORG);
     files::collect(&events, "file", recorder)?;
@@ -35,17 +35,17 @@ pub(super) fn all(parts: &Testbed, random: &mut Random) -> Result<()> {
 /// Reads the cluster's and the observed organization's audit chains from every node, and other
 /// chains from one node each.
 fn chains(parts: &Testbed, random: &mut Random) {
-    let mut hosts: Vec<_> = (0..parts.cluster.places()).collect();
+    let mut hosts: Vec<_> = (0..parts.cluster.node_count()).collect();
     // A node that returned neither of the first two chains is down, which other checkers report.
     // Querying it again would cost a timeout for each organization.
     hosts.retain(|host| {
         let first = record_chain(parts, *host, "");
         record_chain(parts, *host, ORG) || first
     });
-    let mut names: Vec<String> = parts.recorder.look(|events| {
+    let mut names: Vec<String> = parts.recorder.with_events(|events| {
         let name = |event: &Event| match &event.what {
-            What::Create(change) if change.log.is_some() => Some(change.key.clone()),
-            What::Entity(seen) if seen.log.is_some() && seen.entity.is_empty() => {
+            Payload::Create(change) if change.log.is_some() => Some(change.key.clone()),
+            Payload::Entity(seen) if seen.log.is_some() && seen.entity.is_empty() => {
                 Some(seen.tenant.clone())
             }
             _ => None,
@@ -59,10 +59,10 @@ fn chains(parts: &Testbed, random: &mut Random) {
 }
 
 /// Records a node's copy of an audit chain, and returns whether the node responded.
-fn record_chain(parts: &Testbed, host: Place, name: &str) -> bool {
+fn record_chain(parts: &Testbed, host: HostIndex, name: &str) -> bool {
     match audit::chain(&parts.cluster, host, name) {
         Ok(page) => {
-            parts.recorder.saw("audit", What::Audit(page));
+            parts.recorder.record_observation("audit", Payload::Audit(page));
             true
         }
         // An organization that was never created has no chain.
@@ -77,7 +77,7 @@ fn secrets(parts: &Testbed) -> Result<()> {
     let found =
         |found: BTreeSet<String>| found.into_iter().filter(|name| !name.is_empty()).collect();
     let mut scans = Vec::new();
-    for host in 0..parts.cluster.places() {
+    for host in 0..parts.cluster.node_count() {
         let node = parts.cluster.node(host);
         node.disk.unmount()?;
         let (names, bytes) = parts.search.file(&node.disk.image)?;
@@ -97,13 +97,13 @@ fn secrets(parts: &Testbed) -> Result<()> {
         control: network.counts.control.load(Ordering::Relaxed),
     });
     for scan in scans {
-        parts.recorder.saw("scanner", What::Canary(scan));
+        parts.recorder.record_observation("scanner", Payload::Canary(scan));
     }
     Ok(())
 }
 
 fn logs(parts: &Testbed) -> Result<()> {
-    for host in 0..parts.cluster.places() {
+    for host in 0..parts.cluster.node_count() {
         let node = parts.cluster.node(host);
         let bytes =
             std::fs::read(&node.log).with_context(|| format!("read {}", node.log.display()))?;
@@ -115,7 +115,7 @@ fn logs(parts: &Testbed) -> Result<()> {
                 detail: line.to_owned(),
                 excused: false,
             };
-            parts.recorder.saw("scanner", What::Process(seen));
+            parts.recorder.record_observation("scanner", Payload::Process(seen));
         }
     }
     Ok(())

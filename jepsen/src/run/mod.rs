@@ -19,11 +19,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use crate::check::{self, Demands, Verdict};
+use crate::check::{self, Requirements, Verdict};
 use crate::harness::recorder::Recorder;
 use crate::harness::{command, disk, isolation};
-use crate::history::{self, Event, What, phase};
-use crate::load::{Crew, devices, registers, tenants, watch};
+use crate::history::{self, Event, Payload, phase};
+use crate::load::{WorkerGroup, devices, registers, tenants, watch};
 use crate::nemesis::{self, World};
 use crate::random::Random;
 use crate::report::{self, Results};
@@ -39,12 +39,12 @@ use setup::Testbed;
 pub fn run(settings: &Settings, directory: &Path) -> Result<Results> {
     std::fs::create_dir_all(directory).context("create the results directory")?;
     std::fs::write(directory.join("settings.json"), serde_json::to_vec_pretty(settings)?)?;
-    isolation::furnish()?;
+    isolation::mount_private_run()?;
     let recorder = Recorder::begin(&directory.join("history.jsonl"))?;
     if let Err(error) = observe(settings, directory, &recorder) {
         // The partial history is still checked, because it may explain the failure.
-        let reason = format!("{}: {error:#}", phase::BROKEN_OFF);
-        recorder.saw("harness", What::Phase(reason));
+        let reason = format!("{}: {error:#}", phase::ABORTED);
+        recorder.record_observation("harness", Payload::Phase(reason));
     }
     let events = recorder.finish()?;
     let results = judge(&events, settings)?;
@@ -59,8 +59,8 @@ pub fn run(settings: &Settings, directory: &Path) -> Result<Results> {
 fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result<()> {
     let mut random = Random::seeded(settings.seed);
     let parts = Testbed::make(settings, directory, recorder.clone(), &mut random)?;
-    let enter = |name: &str| recorder.saw("harness", What::Phase(name.to_owned()));
-    let mut clients = Crew::new();
+    let enter = |name: &str| recorder.record_observation("harness", Payload::Phase(name.to_owned()));
+    let mut clients = WorkerGroup::new();
     registers::add(
         &mut clients,
         &parts.cluster,
@@ -71,7 +71,7 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     )?;
     tenants::add(&mut clients, settings.nodes, recorder, &mut random)?;
     devices::add(&mut clients, settings.nodes, recorder, &mut random)?;
-    let mut watchers = Crew::new();
+    let mut watchers = WorkerGroup::new();
     watch::add(&mut watchers, &parts.cluster, setup::ORG, &parts.sinks, recorder)?;
 
     enter(phase::WARM_UP);
@@ -111,12 +111,12 @@ fn chaos(world: &World, settings: &Settings) {
 /// The kernel version or the date can't be determined.
 pub fn judge(events: &[Event], settings: &Settings) -> Result<Results> {
     let faults = settings.required.iter().map(|class| class.name()).collect();
-    let findings = check::all(events, &Demands { faults });
+    let findings = check::all(events, &Requirements { faults });
     let kernel = command::run("uname", &["-sr"])?.trim().to_owned();
     let date = command::run("date", &["-u", "+%Y-%m-%dT%H:%M:%SZ"])?.trim().to_owned();
     Ok(Results {
         verdict: check::verdict(&findings),
-        figures: report::Figures::of(events),
+        figures: report::Statistics::of(events),
         findings,
         settings: settings.clone(),
         machine: BTreeMap::from([("kernel".to_owned(), kernel), ("date".to_owned(), date)]),

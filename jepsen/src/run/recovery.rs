@@ -7,9 +7,9 @@ use anyhow::{Context, Result, bail};
 
 use super::setup::{ORG, Testbed};
 use super::{Settings, content, phase};
-use crate::harness::patience::until;
-use crate::history::{Event, Kind, What};
-use crate::load::{Crew, watch};
+use crate::harness::retry::until;
+use crate::history::{Event, Kind, Payload};
+use crate::load::{WorkerGroup, watch};
 use crate::nemesis::World;
 
 /// Timeout for all nodes to recover.
@@ -22,19 +22,19 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) fn wait(
     parts: &Testbed,
-    clients: Crew,
+    clients: WorkerGroup,
     world: &World,
     settings: &Settings,
 ) -> Result<()> {
     let all_voters = until(RECOVERY_TIMEOUT, PAUSE, || all_voters(parts, settings));
     std::thread::sleep(LOAD_AFTER_HEALING);
-    let last_changes = parts.recorder.look(changes_since_healing);
+    let last_changes = parts.recorder.with_events(changes_since_healing);
     clients.stop()?;
     all_voters.context("members")?;
     if last_changes == 0 {
         bail!("no change was acknowledged after the faults were healed");
     }
-    parts.recorder.saw("harness", What::Phase(phase::DRAIN.to_owned()));
+    parts.recorder.record_observation("harness", Payload::Phase(phase::DRAIN.to_owned()));
     let expected = u64::from(settings.mesh_rate)
         * (settings.warm_up_s + settings.chaos_s)
         * settings.mesh_nodes as u64;
@@ -49,7 +49,7 @@ pub(super) fn wait(
     std::thread::sleep(Duration::from_millis(600));
     let converged = until(DRAIN_TIMEOUT, PAUSE, || converged(parts));
     for seen in content::read(parts)? {
-        parts.recorder.saw("mesh", What::Content(seen));
+        parts.recorder.record_observation("mesh", Payload::Content(seen));
     }
     converged?;
     until(DRAIN_TIMEOUT, PAUSE, || delivered(parts))?;
@@ -60,9 +60,9 @@ pub(super) fn wait(
 fn changes_since_healing(events: &[Event]) -> usize {
     let is_change = |event: &&Event| {
         let what = &event.what;
-        event.kind == Kind::Ok && matches!(what, What::Write(_) | What::Create(_) | What::Cas(_))
+        event.kind == Kind::Ok && matches!(what, Payload::Write(_) | Payload::Create(_) | Payload::Cas(_))
     };
-    let is_healed = |event: &&Event| event.what != What::Phase(phase::HEALED.to_owned());
+    let is_healed = |event: &&Event| event.what != Payload::Phase(phase::HEALED.to_owned());
     events.iter().rev().take_while(is_healed).filter(is_change).count()
 }
 
@@ -104,9 +104,9 @@ fn converged(parts: &Testbed) -> Result<()> {
 /// Checks that the webhook has received every change of every document, and that no sink is lagging.
 fn delivered(parts: &Testbed) -> Result<()> {
     let truth = parts.field.truth()?;
-    let arrived: HashSet<String> = parts.recorder.look(|events| {
+    let arrived: HashSet<String> = parts.recorder.with_events(|events| {
         let change = |event: &Event| match &event.what {
-            What::Delivery(delivery) if delivery.acknowledged => Some(delivery.change.clone()),
+            Payload::Delivery(delivery) if delivery.acknowledged => Some(delivery.change.clone()),
             _ => None,
         };
         events.iter().filter_map(change).collect()

@@ -11,12 +11,12 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use crate::harness::cluster::{ADMIN_TOKEN, CLUSTER_TOKEN, Cluster, KEK, Plan};
-use crate::harness::mesh::{self, Field, Work};
+use crate::harness::mesh::{self, MeshNodes, MeshWorkload};
 use crate::harness::nats::Nats;
 use crate::harness::network::Network;
 use crate::harness::recorder::Recorder;
 use crate::harness::secrets::{CONTROL, Search};
-use crate::harness::switch::Wanted;
+use crate::harness::switch::SharedSearch;
 use crate::harness::webhook::Receiver;
 use crate::random::Random;
 use crate::settings::Settings;
@@ -38,7 +38,7 @@ pub(super) struct Testbed {
     pub(super) cluster: Arc<Cluster>,
     pub(super) receiver: Receiver,
     pub(super) nats: Option<Nats>,
-    pub(super) field: Field,
+    pub(super) field: MeshNodes,
     pub(super) search: Arc<Search>,
     /// Sinks by name, with their IDs.
     pub(super) sinks: Vec<(String, String)>,
@@ -58,10 +58,10 @@ impl Testbed {
             ("the webhook's signing key", SIGNING_KEY.to_vec()),
             ("the password for NATS", NATS_PASSWORD.into()),
         ];
-        let wanted: Wanted = Arc::new(Mutex::new(Arc::new(Search::new(&secrets))));
-        let network = Network::make(settings.nodes, Arc::clone(&wanted), random.number())?;
+        let wanted: SharedSearch = Arc::new(Mutex::new(Arc::new(Search::new(&secrets))));
+        let network = Network::create(settings.nodes, Arc::clone(&wanted), random.number())?;
         // From here on, this thread and its children run in the clients' network namespace.
-        network.settle(network.clients())?;
+        network.move_thread_to(network.clients())?;
         let mutant = settings.mutant.iter();
         let mutant = mutant.map(|name| ("PG_JEPSEN_MUTANT".to_owned(), name.clone()));
         let plan = Plan {
@@ -137,7 +137,7 @@ impl Testbed {
         *wanted.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&search);
 
         let seconds = settings.warm_up_s + settings.chaos_s;
-        let work = Work {
+        let work = MeshWorkload {
             binary: &settings.gateway,
             credentials: &credentials,
             rate: settings.mesh_rate,
@@ -145,7 +145,7 @@ impl Testbed {
             seed: settings.seed,
             directory,
         };
-        let field = Field::start(&network, settings.mesh_nodes, &work)?;
+        let field = MeshNodes::start(&network, settings.mesh_nodes, &work)?;
         Ok(Self { recorder, cluster, receiver, nats, field, search, sinks })
     }
 }

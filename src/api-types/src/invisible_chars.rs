@@ -2,7 +2,7 @@
 
 /// Returns whether a character is invisible: a control character, a text direction control, or a Unicode
 /// `Default_Ignorable_Code_Point`.
-pub fn is_hidden(character: char) -> bool {
+pub fn is_invisible(character: char) -> bool {
     character.is_control()
         || matches!(
             character,
@@ -27,8 +27,8 @@ pub fn is_hidden(character: char) -> bool {
 }
 
 /// Returns the text for display, with each invisible character replaced by U+FFFD.
-pub fn with_marks(text: &str) -> String {
-    text.chars().map(|c| if is_hidden(c) { char::REPLACEMENT_CHARACTER } else { c }).collect()
+pub fn replace_invisible(text: &str) -> String {
+    text.chars().map(|c| if is_invisible(c) { char::REPLACEMENT_CHARACTER } else { c }).collect()
 }
 
 #[cfg(test)]
@@ -37,10 +37,10 @@ mod tests {
 
     #[test]
     fn invisible_characters_are_replaced_and_letters_of_all_scripts_are_kept() {
-        assert_eq!(with_marks("a\u{202e}b\u{200b}c\u{1b}"), "a\u{fffd}b\u{fffd}c\u{fffd}");
+        assert_eq!(replace_invisible("a\u{202e}b\u{200b}c\u{1b}"), "a\u{fffd}b\u{fffd}c\u{fffd}");
         for name in ["drone-1", "Größe 7", "дрон", "无人机", "طائرة", "ड्रोन"]
         {
-            assert_eq!(with_marks(name), name);
+            assert_eq!(replace_invisible(name), name);
         }
     }
 }

@@ -32,6 +32,6 @@ pub fn statement(purpose: Purpose, org: &str, app: &str, timestamp_ms: u64, node
 
 /// Returns the text that a certificate holder signs to attest to one device. The signature is not valid for any
 /// other device key.
-pub fn vouching_statement(org: &str, app: &str, device: &PublicKey, node: &str) -> String {
+pub fn attestation_statement(org: &str, app: &str, device: &PublicKey, node: &str) -> String {
     format!("peat-gateway vouch {org}/{app} {device} {node}")
 }

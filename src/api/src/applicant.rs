@@ -5,7 +5,7 @@ use peat_gateway_api_types::EnrollBody;
 use peat_gateway_control::Error;
 use peat_gateway_control::enrollment::proof::Proof;
 use peat_gateway_control::enrollment::tokens::is_token;
-use peat_gateway_control::enrollment::{Applicant, Evidence, Vouching};
+use peat_gateway_control::enrollment::{Applicant, Evidence, ProviderCredentials};
 use peat_gateway_identity::oidc::Token;
 use zeroize::Zeroizing;
 
@@ -30,7 +30,7 @@ pub(super) fn applicant(
         .map(|token| Evidence::Token(token.to_owned()))
         .or_else(|| handshake.map(|chain| Evidence::Handshake(chain.0.to_vec())));
     let applicant = Applicant {
-        vouching: Vouching { shown: evidence(&body)?, incidental, idp_id: body.idp_id },
+        vouching: ProviderCredentials { shown: evidence(&body)?, incidental, idp_id: body.idp_id },
         org: org.to_owned(),
         app: app.to_owned(),
         key: public_key(&body.public_key)?,

@@ -145,7 +145,7 @@ async fn identify(
         }
         _ => configured(&api.access, request, origin)?,
     };
-    api.service.note_use(&caller, request.headers.contains_key(BACKGROUND));
+    api.service.authenticator.record_use(&caller, request.headers.contains_key(BACKGROUND));
     Ok(caller)
 }
 
@@ -157,7 +157,7 @@ async fn identify_credential(
     request: &Parts,
     credential: Credential,
 ) -> Result<Caller, Error> {
-    api.service.identify(&credential, consistency(route, request)).await
+    api.service.authenticator.identify(&credential, consistency(route, request)).await
 }
 
 fn consistency(route: &str, request: &Parts) -> Consistency {
@@ -191,7 +191,7 @@ fn configured(access: &Access, request: &Parts, origin: &Origin) -> Result<Calle
             })
         }
         Access::Tokens(tokens) => match bearer(&request.headers) {
-            Some(token) if tokens.contain(token) => Ok(Caller::Admin),
+            Some(token) if tokens.contains(token) => Ok(Caller::Admin),
             _ => Err(unauthenticated()),
         },
     }

@@ -27,7 +27,7 @@ pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
 pub(super) fn access_token<'r>(api: &Api, request: &'r Parts) -> Option<&'r str> {
     bearer(&request.headers).filter(|token| {
         (request.headers.contains_key(PROVIDER) || Token::read(token).is_some())
-            && !matches!(&api.access, Access::Tokens(tokens) if tokens.contain(token))
+            && !matches!(&api.access, Access::Tokens(tokens) if tokens.contains(token))
     })
 }
 
@@ -40,7 +40,7 @@ pub(super) async fn bearer_of(
 ) -> Result<Option<Caller>, Error> {
     let named = request.headers.get(PROVIDER).and_then(|name| name.to_str().ok());
     let caller =
-        api.service.bearer_of(token, named, organization(request).as_ref(), consistency).await?;
+        api.service.providers.identify_bearer(token, named, organization(request).as_ref(), consistency).await?;
     if caller.is_none() && matches!(api.access, Access::Tokens(_)) {
         let detail = format!(
             "found no identity provider for the token's issuer; outside /orgs/ORG, specify an organization's \

@@ -5,7 +5,7 @@ use peat_gateway_api_types::query::{ExpiringQuery, PageQuery};
 use peat_gateway_api_types::{
     CertificateBody, CertificateView, RegistrationBody, RevocationBody, RevocationView, RevokedView,
 };
-use peat_gateway_control::enrollment::certificates::{NewCertificate, Revoking};
+use peat_gateway_control::enrollment::certificates::{NewCertificate, RevocationRequest};
 use peat_gateway_control::{Error, Kind};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use utoipa_axum::router::OpenApiRouter;
@@ -48,10 +48,10 @@ async fn list_certificates(
     let service = &api.service;
     if let Some(within_ms) = expiring_within_ms {
         let reply =
-            service.expiring_certificates(&request.call, &org, &app, within_ms, limit).await?;
+            service.certificates.list_expiring(&request.call, &org, &app, within_ms, limit).await?;
         return Ok(ApiResponse::of(reply, |found| found.into_iter().map(Into::into).collect()));
     }
-    let reply = service.certificates(&request.call, &org, &app, cursor.as_deref(), limit).await?;
+    let reply = service.certificates.list(&request.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.node_id.as_str());
@@ -77,7 +77,7 @@ async fn issue_certificate(
     let WriteRequest { call, body: Body(body), .. } = request;
     let key = match (&body.public_key, body.derive_key) {
         (Some(given), false) => public_key(given)?,
-        (None, true) => api.service.key_of_node_name(&call, (&org, &app), &body.node_id).await?,
+        (None, true) => api.service.formations.derive_device_key(&call, (&org, &app), &body.node_id).await?,
         _ => {
             let error = Error::field(
                 "invalid_body",
@@ -94,7 +94,7 @@ async fn issue_certificate(
         permissions: mesh_permissions(body.permissions)?,
         validity_ms: body.certificate_validity_ms.or_else(|| body.derive_key.then_some(0)),
     };
-    let reply = api.service.issue_certificate(&call, &org, &app, new).await?;
+    let reply = api.service.certificates.issue(&call, &org, &app, new).await?;
     Ok(created(&org, &app, ApiResponse::of(reply, Into::into)))
 }
 
@@ -113,7 +113,7 @@ async fn register_certificate(
 ) -> HandlerResult<CertificateView> {
     let WriteRequest { call, body: Body(body), .. } = request;
     let signed = certificate_bytes(&body.certificate)?;
-    let reply = api.service.register_certificate(&call, &org, &app, signed).await?;
+    let reply = api.service.certificates.register(&call, &org, &app, signed).await?;
     Ok(created(&org, &app, ApiResponse::of(reply, Into::into)))
 }
 
@@ -141,7 +141,7 @@ async fn get_certificate(
     Ids((org, app, node)): Ids<(String, String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<CertificateView> {
-    let reply = api.service.certificate(&request.call, &org, &app, &node).await?;
+    let reply = api.service.certificates.get(&request.call, &org, &app, &node).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }
 
@@ -161,8 +161,8 @@ async fn revoke_certificate(
 ) -> HandlerResult<RevokedView> {
     let WriteRequest { call, body: OptionalBody(body), .. } = request;
     let key = body.public_key.as_deref().map(public_key).transpose()?;
-    let revoking = Revoking { reason: body.reason, eject: body.eject, key };
-    let reply = api.service.revoke_certificate(&call, &org, &app, &node, revoking).await?;
+    let revoking = RevocationRequest { reason: body.reason, eject: body.eject, key };
+    let reply = api.service.certificates.revoke(&call, &org, &app, &node, revoking).await?;
     Ok(ApiResponse::of(reply, |(certificate, others)| RevokedView {
         certificate: certificate.map(Into::into),
         others,
@@ -184,7 +184,7 @@ async fn list_revocations(
 ) -> HandlerResult<Vec<RevocationView>> {
     let Paging { limit, cursor } = request.parameters.try_into()?;
     let service = &api.service;
-    let reply = service.revocations(&request.call, &org, &app, cursor.as_deref(), limit).await?;
+    let reply = service.certificates.list_revocations(&request.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(&last.subject.to_string());

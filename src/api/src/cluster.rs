@@ -24,9 +24,9 @@ async fn get_cluster(
     State(api): State<Api>,
     request: ReadRequest<()>,
 ) -> HandlerResult<ClusterView> {
-    let reply = api.service.cluster_status(&request.call).await?;
+    let reply = api.service.status.cluster(&request.call).await?;
     let index = reply.value.membership.index;
-    let restored = api.service.restored(&request.call).await?;
+    let restored = api.service.restore.get(&request.call).await?;
     Ok(ApiResponse::of(reply, |status| cluster_view(status, restored)).tagged(index))
 }
 
@@ -37,7 +37,7 @@ async fn release_cluster(
     State(api): State<Api>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.release_restored(&request.call).await?))
+    Ok(ApiResponse::no_content(api.service.restore.release(&request.call).await?))
 }
 
 /// Returns the cluster-wide settings.
@@ -51,7 +51,7 @@ async fn get_settings(
     State(api): State<Api>,
     request: ReadRequest<()>,
 ) -> HandlerResult<SettingsView> {
-    Ok(ApiResponse::of(api.service.settings(&request.call).await?, SettingsView::from))
+    Ok(ApiResponse::of(api.service.settings.get(&request.call).await?, SettingsView::from))
 }
 
 /// Updates the cluster settings. Omitted fields keep their values.
@@ -73,6 +73,6 @@ async fn update_settings(
         upgrade: patch.upgrade.map(Into::into),
         releases_restored: None,
     };
-    let reply = api.service.update_settings(&request.call, changes).await?;
+    let reply = api.service.settings.update(&request.call, changes).await?;
     Ok(ApiResponse::of(reply, SettingsView::from))
 }

@@ -21,13 +21,13 @@ pub(super) async fn delete(
     let WriteRequestWithQuery(request, DryRunQuery { dry_run }) = deletion;
     let (service, call, revision) = (&api.service, &request.call, request.expected_revision);
     if dry_run == Some(true) {
-        return Ok(ApiResponse::of(service.removal(call, org, part, revision).await?, |removal| {
+        return Ok(ApiResponse::of(service.deletions.preview(call, org, part, revision).await?, |removal| {
             removal
         }));
     }
     Ok(ApiResponse::no_content(match part {
-        Part::Whole => service.delete_organization(call, org, revision).await?,
-        Part::Formation(app) => service.delete_formation(call, org, &app, revision).await?,
-        Part::Sink(sink) => service.delete_sink(call, org, &sink, revision).await?,
+        Part::Whole => service.organizations.delete(call, org, revision).await?,
+        Part::Formation(app) => service.formations.delete(call, org, &app, revision).await?,
+        Part::Sink(sink) => service.sinks.delete(call, org, &sink, revision).await?,
     }))
 }

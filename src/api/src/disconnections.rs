@@ -49,6 +49,6 @@ async fn list_affected_devices(
     request: ReadRequest<AffectedDevicesQuery>,
 ) -> HandlerResult<Vec<AffectedDevice>> {
     let action = action(request.parameters)?;
-    let reply = api.service.affected_devices(&request.call, (&org, &app), action).await?;
+    let reply = api.service.disconnections.preview(&request.call, (&org, &app), action).await?;
     Ok(ApiResponse::of(reply, |devices| devices))
 }

@@ -59,7 +59,7 @@ async fn list_documents(
     };
     let reply = api
         .service
-        .documents(&request.call, (&org, &app), selection(filter), position, limit)
+        .documents.list(&request.call, (&org, &app), selection(filter), position, limit)
         .await?;
     let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
         let time = if newest_first { format!("{} ", last.last_modified) } else { String::new() };
@@ -90,7 +90,7 @@ async fn count_documents(
 ) -> HandlerResult<DocumentCounts> {
     let reply = api
         .service
-        .count_documents(&request.call, (&org, &app), selection(request.parameters))
+        .documents.count(&request.call, (&org, &app), selection(request.parameters))
         .await?;
     Ok(ApiResponse::of(reply, |counts| counts))
 }
@@ -123,7 +123,7 @@ async fn get_document(
     };
     let options = ReadOptions { form, heads, with_fields: fields == Some(true) };
     Ok(ApiResponse::of(
-        api.service.document(&request.call, &org, &app, &key, options).await?,
+        api.service.documents.get(&request.call, &org, &app, &key, options).await?,
         |document| document,
     ))
 }
@@ -145,7 +145,7 @@ async fn list_document_changes(
     let DocumentChangesQuery { before, limit } = request.parameters;
     let limit = page_limit(limit)?;
     let reply =
-        api.service.document_changes(&request.call, (&org, &app), &key, before, limit).await?;
+        api.service.documents.list_changes(&request.call, (&org, &app), &key, before, limit).await?;
     let next = reply
         .value
         .last()

@@ -67,8 +67,8 @@ async fn enroll(
 ) -> HandlerResult<EnrolledView> {
     let (applicant, proof) = request
         .and_then(|request| Ok(applicant((&org, &app), &headers, handshake.as_deref(), request)?))
-        .inspect_err(|_| api.service.device_refused(&context.source, &org))?;
-    let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
+        .inspect_err(|_| api.service.enrollment.count_rejection(&context.source, &org))?;
+    let Reply { value, index } = api.service.enrollment.enroll_with_proof(applicant, &proof).await?;
     let pending = match value {
         Admission::Enrolled(enrolled) => {
             return Ok(ApiResponse::of(Reply { value: *enrolled, index }, enrolled_view).secret());
@@ -114,8 +114,8 @@ async fn renew_certificate(
 ) -> HandlerResult<CertificateView> {
     let renewal = request
         .and_then(|request| Ok(renewal(&org, &app, request)?))
-        .inspect_err(|_| api.service.device_refused(&context.source, &org))?;
-    let reply = api.service.renew_certificate(renewal).await?;
+        .inspect_err(|_| api.service.enrollment.count_rejection(&context.source, &org))?;
+    let reply = api.service.enrollment.renew(renewal).await?;
     Ok(ApiResponse::of(reply, CertificateView::renewed))
 }
 
@@ -135,7 +135,7 @@ async fn list_enrollment_requests(
     let Paging { limit, cursor } = request.parameters.try_into()?;
     let service = &api.service;
     let reply =
-        service.enrollment_requests(&request.call, &org, &app, cursor.as_deref(), limit).await?;
+        service.enrollment_requests.list(&request.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(&last.subject.to_string());
@@ -159,7 +159,7 @@ async fn approve_enrollment(
     request: WriteRequest<Body<ApprovalBody>>,
 ) -> HandlerResult<CertificateView> {
     let WriteRequest { call, body: Body(body), .. } = request;
-    let reply = api.service.approve_enrollment(&call, &org, &app, &key, approval(body)?).await?;
+    let reply = api.service.enrollment_requests.approve(&call, &org, &app, &key, approval(body)?).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }
 
@@ -177,6 +177,6 @@ async fn deny_enrollment(
     request: WriteRequest<OptionalBody<DenialBody>>,
 ) -> HandlerResult<EnrollmentRequestView> {
     let WriteRequest { call, body: OptionalBody(body), .. } = request;
-    let reply = api.service.deny_enrollment(&call, &org, &app, &key, body.reason).await?;
+    let reply = api.service.enrollment_requests.deny(&call, &org, &app, &key, body.reason).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }

@@ -30,7 +30,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
     let revision = reply.value.revision;
-    let addresses = api.service.mesh_addresses();
+    let addresses = api.service.formations.mesh_addresses();
     ApiResponse::of(reply, |formation| formation_view(formation, addresses)).tagged(revision)
 }
 
@@ -48,13 +48,13 @@ async fn list_formations(
     request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<FormationView>> {
     let Paging { limit, cursor } = request.parameters.try_into()?;
-    let reply = api.service.formations(&request.call, &org, cursor.as_deref(), limit).await?;
+    let reply = api.service.formations.list(&request.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.app_id.as_str());
         format!("/orgs/{org}/formations?limit={limit}&cursor={cursor}")
     });
-    let addresses = api.service.mesh_addresses();
+    let addresses = api.service.formations.mesh_addresses();
     let to_view = |formation| formation_view(formation, addresses);
     Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(to_view).collect())
         .with_next_page(next))
@@ -79,14 +79,14 @@ async fn create_formation(
         app_id: body.app_id,
         enrollment_policy: body.enrollment_policy.into(),
         static_peers: body.static_peers,
-        enrollment: body.enrollment.map(|body| enrollment_changes(body).over_default()),
+        enrollment: body.enrollment.map(|body| enrollment_changes(body).apply_to_defaults()),
     };
     let (service, call) = (&api.service, &request.call);
     let created = match (body.genesis, body.shared_key, body.device_app_id) {
-        (None, None, None) => service.create_formation(call, &org, new).await?,
-        (Some(genesis), None, None) => service.import_formation(call, &org, new, &genesis).await?,
+        (None, None, None) => service.formations.create(call, &org, new).await?,
+        (Some(genesis), None, None) => service.formations.import(call, &org, new, &genesis).await?,
         (None, Some(key), device_app_id) => {
-            service.attach_formation(call, &org, new, &SharedKey { key, device_app_id }).await?
+            service.formations.attach(call, &org, new, &SharedKey { key, device_app_id }).await?
         }
         _ => {
             let detail = "send either `genesis`, or `shared_key` with an optional `device_app_id`";
@@ -108,7 +108,7 @@ async fn get_formation(
     Ids((org, app)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<FormationView> {
-    Ok(respond(&api, api.service.formation(&request.call, &org, &app).await?))
+    Ok(respond(&api, api.service.formations.get(&request.call, &org, &app).await?))
 }
 
 /// Updates a formation.
@@ -135,7 +135,7 @@ async fn update_formation(
     let service = &api.service;
     Ok(respond(
         &api,
-        service.update_formation(&call, &org, &app, expected_revision, changes).await?,
+        service.formations.update(&call, &org, &app, expected_revision, changes).await?,
     ))
 }
 
@@ -194,7 +194,7 @@ async fn set_status(
     let WriteRequest { call, expected_revision, .. } = request;
     let changes = FormationChanges { status: Some(status), ..FormationChanges::default() };
     let service = &api.service;
-    Ok(respond(api, service.update_formation(&call, org, app, expected_revision, changes).await?))
+    Ok(respond(api, service.formations.update(&call, org, app, expected_revision, changes).await?))
 }
 
 /// Returns the secret credentials that a device uses to join the formation's mesh.
@@ -209,6 +209,6 @@ async fn get_mesh_credentials(
     Ids((org, app)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<CredentialsView> {
-    let reply = api.service.mesh_credentials(&request.call, &org, &app).await?;
+    let reply = api.service.formations.export_credentials(&request.call, &org, &app).await?;
     Ok(ApiResponse::of(reply, credentials_view).secret())
 }

@@ -39,9 +39,9 @@ async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
 async fn readyz(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     match api.ready() {
         Ok(()) => {
-            let mut health = health_view(Ok(()), api.service.node_health().alarms);
+            let mut health = health_view(Ok(()), api.service.status.health().alarms);
             // A key problem leaves the node ready: reads, and writes that need no key, still work.
-            health.problems = api.service.key_problems();
+            health.problems = api.service.keys.problems();
             Ok(Json(health))
         }
         Err(reason) => Err(Failure(Error::new(Kind::Unavailable, "not_ready", reason))),
@@ -61,11 +61,11 @@ impl Api {
 /// Returns the node's health. The status is always 200, as scripts for earlier gateways expect.
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
 async fn health(State(api): State<Api>) -> Json<HealthView> {
-    let mut health = health_view(api.ready(), api.service.node_health().alarms);
-    health.completeness = api.service.worst_completeness();
+    let mut health = health_view(api.ready(), api.service.status.health().alarms);
+    health.completeness = api.service.completeness.worst_status();
     health.problems = api.notices.all();
-    health.problems.extend(api.service.key_problems());
-    health.problems.extend(api.service.admin_token_notice().await);
+    health.problems.extend(api.service.keys.problems());
+    health.problems.extend(api.service.authenticator.admin_token_notice().await);
     if !health.problems.is_empty() {
         health.status = HealthStatus::Degraded;
     }
@@ -84,10 +84,10 @@ async fn metrics(
     State(api): State<Api>,
     Extension(context): Extension<RequestContext>,
 ) -> Result<Response, Failure> {
-    let node = api.service.local_status();
+    let node = api.service.status.local();
     let ready = api.ready().is_ok();
-    let version = api.service.cluster_version();
-    let health = api.service.node_health();
+    let version = api.service.status.cluster_version();
+    let health = api.service.status.health();
     let with_organizations = context.caller.may(Operation::ReadMetrics, Resource::Platform);
     let rendered = api.metrics.render(&node, &health, version, ready, with_organizations);
     let text = rendered.map_err(Error::internal)?;

@@ -8,8 +8,8 @@ use peat_gateway_api_types::{
     ApprovalOrDenial, DecisionResult, DecisionsBody, DeviceDecision, EnrollmentRequestView,
     InboxCounts, InboxEntry,
 };
-use peat_gateway_control::enrollment::inbox::PlacedRequest;
-use peat_gateway_control::reach::{Bookmark, Reach};
+use peat_gateway_control::enrollment::inbox::InboxEntry;
+use peat_gateway_control::scope::{PageCursor, Scope};
 use peat_gateway_control::{Call, Error, Operation, Reply};
 use sha2::{Digest, Sha256};
 use utoipa_axum::router::OpenApiRouter;
@@ -18,7 +18,7 @@ use utoipa_axum::routes;
 use super::paging::Paging;
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
-use super::scope::{paged, reach};
+use super::scope::{paged, parse_scope};
 use super::{Api, problem};
 use crate::convert::enrollment::approval;
 
@@ -53,15 +53,15 @@ async fn list_all_enrollments(
     let page = Paging::try_from(page)?;
     let reply = api
         .service
-        .inbox(
+        .inbox.list(
             &request.call,
-            reach(scope),
+            parse_scope(scope),
             state,
-            Bookmark::read(page.cursor.as_deref()),
+            PageCursor::read(page.cursor.as_deref()),
             page.limit,
         )
         .await?;
-    let key = |(org, app, last): &PlacedRequest| Bookmark::write(org, app, &last.subject);
+    let key = |(org, app, last): &InboxEntry| PageCursor::write(org, app, &last.subject);
     Ok(paged(&uri, reply, key, InboxEntry::from))
 }
 
@@ -78,7 +78,7 @@ async fn count_enrollments(
     request: ReadRequest<ScopeQuery>,
 ) -> HandlerResult<InboxCounts> {
     Ok(ApiResponse::of(
-        api.service.inbox_counts(&request.call, reach(request.parameters)).await?,
+        api.service.inbox.count(&request.call, parse_scope(request.parameters)).await?,
         |counts| counts,
     ))
 }
@@ -97,7 +97,7 @@ async fn decide_enrollments(
     request: WriteRequest<Body<DecisionsBody>>,
 ) -> HandlerResult<Vec<DecisionResult>> {
     let WriteRequest { call, body: Body(DecisionsBody { decisions }), .. } = request;
-    Reach::default().authorize(&call.caller, Operation::DecideEnrollment)?;
+    Scope::default().authorize(&call.caller, Operation::DecideEnrollment)?;
     if decisions.len() > DECISIONS_MAX {
         let detail = format!(
             "a request can contain at most {DECISIONS_MAX} decisions, not {}; send them in smaller batches",
@@ -110,7 +110,7 @@ async fn decide_enrollments(
         .map(|(number, one)| decide(&api, part_of(&call, number), one));
     let (indexes, value): (Vec<u64>, Vec<_>) =
         deciding.buffered(CONCURRENT_DECISIONS_MAX).unzip().await;
-    let index = indexes.into_iter().fold(api.service.applied_index(), u64::max);
+    let index = indexes.into_iter().fold(api.service.status.applied_index(), u64::max);
     Ok(ApiResponse::of(Reply { value, index }, |results| results))
 }
 
@@ -130,10 +130,10 @@ async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionRes
     let deciding = async {
         Ok::<_, Error>(match decision {
             ApprovalOrDenial::Approve(body) => {
-                service.approve_enrollment(&call, org, app, key, approval(body)?).await?.index
+                service.enrollment_requests.approve(&call, org, app, key, approval(body)?).await?.index
             }
             ApprovalOrDenial::Deny(body) => {
-                service.deny_enrollment(&call, org, app, key, body.reason).await?.index
+                service.enrollment_requests.deny(&call, org, app, key, body.reason).await?.index
             }
         })
     };
@@ -160,7 +160,7 @@ async fn reopen_enrollment(
     request: WriteRequest<Empty>,
 ) -> HandlerResult<EnrollmentRequestView> {
     Ok(ApiResponse::of(
-        api.service.reopen_enrollment(&request.call, &org, &app, &key).await?,
+        api.service.enrollment_requests.reopen(&request.call, &org, &app, &key).await?,
         Into::into,
     ))
 }

@@ -24,7 +24,7 @@ async fn list_jobs(
     request: ReadRequest<JobsQuery>,
 ) -> HandlerResult<Vec<JobView>> {
     Ok(ApiResponse::of(
-        api.service.jobs(&request.call, request.parameters.org_id.as_deref()).await?,
+        api.service.jobs.list(&request.call, request.parameters.org_id.as_deref()).await?,
         |jobs| jobs,
     ))
 }
@@ -36,7 +36,7 @@ async fn start_job(
     request: WriteRequest<Body<JobBody>>,
 ) -> HandlerResult<JobView> {
     let Body(JobBody { kind, org_id }) = request.body;
-    let reply = api.service.start_job(&request.call, kind, org_id.as_deref()).await?;
+    let reply = api.service.jobs.start(&request.call, kind, org_id.as_deref()).await?;
     let location = format!("/jobs/{}", reply.value.job_id);
     Ok(ApiResponse::of(reply, |job| job).created(&location))
 }
@@ -48,7 +48,7 @@ async fn get_job(
     Ids(id): Ids<String>,
     request: ReadRequest<()>,
 ) -> HandlerResult<JobView> {
-    Ok(ApiResponse::of(api.service.job(&request.call, &id).await?, |job| job))
+    Ok(ApiResponse::of(api.service.jobs.get(&request.call, &id).await?, |job| job))
 }
 
 /// Cancels a redrive or a verification. Dead letters that are already in flight may still be delivered.
@@ -58,5 +58,5 @@ async fn cancel_job(
     Ids(id): Ids<String>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<JobView> {
-    Ok(ApiResponse::of(api.service.cancel_job(&request.call, &id).await?, |job| job))
+    Ok(ApiResponse::of(api.service.jobs.cancel(&request.call, &id).await?, |job| job))
 }

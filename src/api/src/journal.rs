@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::EventView;
 use peat_gateway_api_types::query::{JournalQuery, JournalStreamQuery};
-use peat_gateway_control::journal::{Event, Followed, Follower};
+use peat_gateway_control::journal::{Event, FollowerEvent, Follower};
 use serde_json::json;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
@@ -47,7 +47,7 @@ async fn get_journal(
 ) -> HandlerResult<Vec<EventView>> {
     let JournalQuery { after, limit } = request.parameters;
     let (after, limit) = (after.unwrap_or_default(), page_limit(limit)?);
-    let reply = api.service.journal(&request.call, &org, after, limit).await?;
+    let reply = api.service.journal.read(&request.call, &org, after, limit).await?;
     let head = reply.value.head;
     let last = reply.value.events.last().map(|event| event.sequence);
     let next = last
@@ -74,7 +74,7 @@ async fn follow_journal(
 ) -> Result<Response, Failure> {
     let after = last_event_id(&headers, "a sequence number")?.or(request.parameters.after);
     let permit = api.service.capacity.streams.take()?;
-    let reply = api.service.follow_journal(&request.call, &org, after).await?;
+    let reply = api.service.journal.follow(&request.call, &org, after).await?;
     let live =
         JournalStream { follower: reply.value, shutdown: api.shutdown.clone(), _permit: permit };
     let messages = stream::unfold(live, JournalStream::next).flat_map(stream::iter);
@@ -100,8 +100,8 @@ impl JournalStream {
             () = self.shutdown.cancelled() => return None,
         };
         let messages = match followed {
-            Ok(Some(Followed::Events(events))) => events.into_iter().map(message).collect(),
-            Ok(Some(Followed::Trimmed(through))) => {
+            Ok(Some(FollowerEvent::Events(events))) => events.into_iter().map(message).collect(),
+            Ok(Some(FollowerEvent::Trimmed(through))) => {
                 let data = json!({ "through": through }).to_string();
                 vec![Ok(Message::default().event("trimmed").id(through.to_string()).data(data))]
             }

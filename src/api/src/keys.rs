@@ -28,7 +28,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     responses((status = 200, body = KeysView))
 )]
 async fn get_keys(State(api): State<Api>, request: ReadRequest<()>) -> HandlerResult<KeysView> {
-    Ok(ApiResponse::of(api.service.keys(&request.call).await?, keys_view))
+    Ok(ApiResponse::of(api.service.keys.status(&request.call).await?, keys_view))
 }
 
 /// Counts encrypted secrets by the name of their encryption key. Reads every encrypted secret.
@@ -42,7 +42,7 @@ async fn get_keys_in_use(
     State(api): State<Api>,
     request: ReadRequest<()>,
 ) -> HandlerResult<BTreeMap<String, u64>> {
-    Ok(ApiResponse::of(api.service.keys_in_use(&request.call).await?, |keys| keys))
+    Ok(ApiResponse::of(api.service.keys.usage(&request.call).await?, |keys| keys))
 }
 
 /// Makes this node's configured key the active encryption key, and rewraps every secret. If that key is
@@ -59,7 +59,7 @@ async fn rotate_keys(
     request: WriteRequest<OptionalBody<RewrapOrder>>,
 ) -> HandlerResult<RewrapView> {
     let OptionalBody(RewrapOrder { rows_per_second }) = request.body;
-    let reply = api.service.rotate_keys(&request.call, rows_per_second).await?;
+    let reply = api.service.keys.rotate(&request.call, rows_per_second).await?;
     Ok(ApiResponse::of(reply, RewrapView::from))
 }
 
@@ -76,6 +76,6 @@ async fn rewrap_keys(
     request: WriteRequest<OptionalBody<RewrapOrder>>,
 ) -> HandlerResult<RewrapView> {
     let OptionalBody(RewrapOrder { rows_per_second }) = request.body;
-    let reply = api.service.rewrap_keys(&request.call, rows_per_second).await?;
+    let reply = api.service.keys.rewrap(&request.call, rows_per_second).await?;
     Ok(ApiResponse::of(reply, RewrapView::from))
 }

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt;
 use peat_gateway_control::Caller;
 use peat_gateway_control::limits::Effect;
-use peat_gateway_control::refusals::FailedRequest;
+use peat_gateway_control::rejections::FailedRequest;
 
 use super::Api;
 use super::auth::{DEVICES, authenticate};
@@ -92,14 +92,14 @@ pub(super) async fn middleware(
             is_device,
             formation: formation.as_ref().map(|Path((org, app))| (org.as_str(), app.as_str())),
         };
-        api.service.note_failure(failed, error).await;
+        api.service.rejections.report(failed, error).await;
     }
     response = problem::describe(response, &context.request_id);
     let headers = response.headers_mut();
     protect(&method, headers);
     if !headers.contains_key(INDEX) {
         // The response can't reflect anything newer than this node's current applied index.
-        headers.insert(INDEX, api.service.applied_index().into());
+        headers.insert(INDEX, api.service.status.applied_index().into());
     }
     if !method.is_safe()
         && let Some(index) = headers.get_mut(INDEX)

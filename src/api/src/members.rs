@@ -5,7 +5,7 @@ use axum::extract::State;
 use peat_gateway_api_types::{
     JoinRequest, MembershipChangedView, NewMember, Promotion, Removal, Transfer,
 };
-use peat_gateway_cluster::MembershipOrder;
+use peat_gateway_cluster::MembershipCommand;
 use peat_gateway_control::members::node_id;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -38,8 +38,8 @@ async fn add_member(
     request: WriteRequest<Body<NewMember>>,
 ) -> HandlerResult<MembershipChangedView> {
     let Body(NewMember { peer_address, learner_only }) = request.body;
-    let add = MembershipOrder::Add { peer_address, learner_only };
-    let reply = api.service.change_members(&request.call, add, request.expected_revision).await?;
+    let add = MembershipCommand::Add { peer_address, learner_only };
+    let reply = api.service.members.change(&request.call, add, request.expected_revision).await?;
     let membership = reply.value.membership;
     let location = format!("/cluster/members/{}", reply.value.node);
     Ok(ApiResponse::of(reply, membership_changed_view).created(&location).tagged(membership))
@@ -61,9 +61,9 @@ async fn promote_member(
 ) -> HandlerResult<MembershipChangedView> {
     let node = node_id(&id)?;
     let replaces = request.body.0.replaces.as_deref().map(node_id).transpose()?;
-    let promote = MembershipOrder::Promote { node, replaces };
+    let promote = MembershipCommand::Promote { node, replaces };
     let reply =
-        api.service.change_members(&request.call, promote, request.expected_revision).await?;
+        api.service.members.change(&request.call, promote, request.expected_revision).await?;
     let membership = reply.value.membership;
     Ok(ApiResponse::of(reply, membership_changed_view).tagged(membership))
 }
@@ -85,9 +85,9 @@ async fn remove_member(
     let node = node_id(&id)?;
     let OptionalBody(Removal { force, reason }) = request.body;
     let forced = force.then(|| reason.unwrap_or_default());
-    let remove = MembershipOrder::Remove { node, forced };
+    let remove = MembershipCommand::Remove { node, forced };
     let reply =
-        api.service.change_members(&request.call, remove, request.expected_revision).await?;
+        api.service.members.change(&request.call, remove, request.expected_revision).await?;
     let membership = reply.value.membership;
     Ok(ApiResponse::of(reply, membership_changed_view).tagged(membership))
 }
@@ -105,16 +105,16 @@ async fn transfer_leadership(
     request: WriteRequest<OptionalBody<Transfer>>,
 ) -> HandlerResult<MembershipChangedView> {
     let to = request.body.0.to.as_deref().map(node_id).transpose()?;
-    let transfer = MembershipOrder::Transfer { to };
+    let transfer = MembershipCommand::Transfer { to };
     let reply =
-        api.service.change_members(&request.call, transfer, request.expected_revision).await?;
+        api.service.members.change(&request.call, transfer, request.expected_revision).await?;
     Ok(ApiResponse::of(reply, membership_changed_view))
 }
 
 /// Bootstraps the cluster described by this node's configuration. For a node with `PEAT_BOOTSTRAP=wait`.
 #[utoipa::path(post, path = "/cluster/init", tag = "cluster", responses((status = 204)))]
 async fn init_cluster(State(api): State<Api>, request: WriteRequest<Empty>) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.found_cluster(&request.call).await?))
+    Ok(ApiResponse::no_content(api.service.members.bootstrap(&request.call).await?))
 }
 
 /// Joins this node to a cluster. For a node with `PEAT_BOOTSTRAP=wait`.
@@ -130,5 +130,5 @@ async fn join_cluster(
     request: WriteRequest<Body<JoinRequest>>,
 ) -> HandlerResult<()> {
     let Body(JoinRequest { addresses }) = request.body;
-    Ok(ApiResponse::no_content(api.service.join_cluster(&request.call, &addresses).await?))
+    Ok(ApiResponse::no_content(api.service.members.join(&request.call, &addresses).await?))
 }

@@ -42,7 +42,7 @@ async fn list_organizations(
     request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<OrganizationView>> {
     let Paging { limit, cursor } = request.parameters.try_into()?;
-    let reply = api.service.organizations(&request.call, cursor.as_deref(), limit).await?;
+    let reply = api.service.organizations.list(&request.call, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next =
         page.items.last().filter(|_| page.more).map(|last| {
@@ -67,7 +67,7 @@ async fn create_organization(
     let Body(NewOrganization { org_id, display_name, quotas }) = request.body;
     let quotas = quotas.unwrap_or_default().into();
     let reply =
-        api.service.create_organization(&request.call, &org_id, display_name, quotas).await?;
+        api.service.organizations.create(&request.call, &org_id, display_name, quotas).await?;
     Ok(respond(reply).created(&format!("/orgs/{org_id}")))
 }
 
@@ -83,7 +83,7 @@ async fn get_organization(
     Ids(org): Ids<String>,
     request: ReadRequest<()>,
 ) -> HandlerResult<OrganizationView> {
-    Ok(respond(api.service.organization(&request.call, &org).await?))
+    Ok(respond(api.service.organizations.get(&request.call, &org).await?))
 }
 
 /// Updates an organization.
@@ -103,7 +103,7 @@ async fn update_organization(
     let quotas = quotas.unwrap_or_default().into();
     let reply = api
         .service
-        .update_organization(&request.call, &org, request.expected_revision, display_name, quotas)
+        .organizations.update(&request.call, &org, request.expected_revision, display_name, quotas)
         .await?;
     Ok(respond(reply))
 }

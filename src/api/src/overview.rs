@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{FlowQuery, PageQuery, ScopeQuery, SearchQuery};
 use peat_gateway_api_types::{FlowSeries, FormationCompleteness, SearchHit, Usage};
-use peat_gateway_control::reach::Reach;
+use peat_gateway_control::scope::Scope;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -12,7 +12,7 @@ use super::Api;
 use super::paging::Paging;
 use super::request::{Ids, ReadRequest};
 use super::response::{ApiResponse, HandlerResult};
-use super::scope::{paged, reach};
+use super::scope::{paged, parse_scope};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -30,7 +30,7 @@ async fn search(
     request: ReadRequest<SearchQuery>,
 ) -> HandlerResult<Vec<SearchHit>> {
     Ok(ApiResponse::of(
-        api.service.search(&request.call, &request.parameters.q.unwrap_or_default()).await?,
+        api.service.search.find(&request.call, &request.parameters.q.unwrap_or_default()).await?,
         |hits| hits,
     ))
 }
@@ -50,10 +50,10 @@ async fn get_flow(
 ) -> HandlerResult<Vec<FlowSeries>> {
     let (FlowQuery { org_id, since }, page) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
-    let scope = Reach { org: org_id, app: None };
+    let scope = Scope { org: org_id, app: None };
     let reply = api
         .service
-        .flow(&request.call, scope, since.unwrap_or(0), cursor.as_deref(), limit)
+        .flow.list(&request.call, scope, since.unwrap_or(0), cursor.as_deref(), limit)
         .await?;
     Ok(paged(&uri, reply, |series| series.org_id.clone(), |series| series))
 }
@@ -75,7 +75,7 @@ async fn list_completeness(
     let (scope, page) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     let reply =
-        api.service.completeness(&request.call, reach(scope), cursor.as_deref(), limit).await?;
+        api.service.completeness.list(&request.call, parse_scope(scope), cursor.as_deref(), limit).await?;
     Ok(paged(&uri, reply, |one| format!("{}/{}", one.org_id, one.app_id), |one| one))
 }
 
@@ -86,5 +86,5 @@ async fn get_usage(
     Ids(org): Ids<String>,
     request: ReadRequest<()>,
 ) -> HandlerResult<Usage> {
-    Ok(ApiResponse::of(api.service.usage(&request.call, &org).await?, |usage| usage))
+    Ok(ApiResponse::of(api.service.quotas.usage(&request.call, &org).await?, |usage| usage))
 }

@@ -5,7 +5,7 @@ use axum::http::Uri;
 use peat_gateway_api_types::query::{DevicesQuery, PageQuery, PeersQuery, ScopeQuery};
 use peat_gateway_api_types::{DeviceView, PeerView};
 use peat_gateway_control::presence::{Device, DeviceFilter};
-use peat_gateway_control::reach::Bookmark;
+use peat_gateway_control::scope::PageCursor;
 use peat_gateway_state::record::PEERS_PER_FORMATION_MAX;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -14,7 +14,7 @@ use super::Api;
 use super::paging::{Paging, decode_cursor, page_limit};
 use super::request::{Ids, ReadRequest};
 use super::response::HandlerResult;
-use super::scope::{paged, reach};
+use super::scope::{paged, parse_scope};
 use crate::convert::presence::{device_view, peer_view};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -40,7 +40,7 @@ async fn list_peers(
         None => PEERS_PER_FORMATION_MAX,
         limit => page_limit(limit)?,
     };
-    let reply = api.service.peers(&request.call, (&org, &app), cursor, limit).await?;
+    let reply = api.service.presence.list_peers(&request.call, (&org, &app), cursor, limit).await?;
     let to_view = |entry| peer_view(&app, entry);
     Ok(paged(&uri, reply, |entry| entry.peer.peer_id.clone(), to_view))
 }
@@ -64,16 +64,16 @@ async fn list_all_certificates(
         DeviceFilter { name: name.unwrap_or_default().trim_start().to_owned(), expiring_within_ms };
     let reply = api
         .service
-        .devices(
+        .presence.list_devices(
             &request.call,
-            reach(scope),
+            parse_scope(scope),
             filter,
-            Bookmark::read(page.cursor.as_deref()),
+            PageCursor::read(page.cursor.as_deref()),
             page.limit,
         )
         .await?;
     let key = |Device { certificate: last, .. }: &Device| {
-        Bookmark::write(&last.org_id, &last.app_id, &last.node_id)
+        PageCursor::write(&last.org_id, &last.app_id, &last.node_id)
     };
     Ok(paged(&uri, reply, key, device_view))
 }

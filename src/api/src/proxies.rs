@@ -48,7 +48,7 @@ impl TrustedProxies {
                 }
             }
             *self.0.write().unwrap_or_else(PoisonError::into_inner) = networks.into();
-            notices.note("trusted_proxy_names", problem);
+            notices.set("trusted_proxy_names", problem);
             tokio::time::sleep(LOOKUP_INTERVAL).await;
         }
     }

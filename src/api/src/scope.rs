@@ -2,15 +2,15 @@
 
 use axum::http::Uri;
 use peat_gateway_api_types::query::ScopeQuery;
-use peat_gateway_control::reach::Reach;
+use peat_gateway_control::scope::Scope;
 use peat_gateway_control::{Page, Reply};
 
 use super::paging::cursor_after;
 use super::response::ApiResponse;
 
 /// Returns the formations that a scope filter selects.
-pub(super) fn reach(scope: ScopeQuery) -> Reach {
-    Reach { org: scope.org_id, app: scope.app_id }
+pub(super) fn parse_scope(scope: ScopeQuery) -> Scope {
+    Scope { org: scope.org_id, app: scope.app_id }
 }
 
 /// Builds the response for one page. Its link repeats the request with the cursor after the last item.

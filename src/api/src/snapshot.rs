@@ -45,7 +45,7 @@ async fn get_snapshot(
     request: ReadRequest<()>,
 ) -> Result<Response, Failure> {
     let permit = api.service.capacity.snapshots.take()?;
-    let reply = api.service.save_snapshot(&request.call).await?;
+    let reply = api.service.snapshots.export(&request.call).await?;
     let index = reply.index;
     let (chunks, body) = mpsc::channel(CHUNKS_AHEAD);
     let to = Chunks {

@@ -189,7 +189,7 @@ impl Contents {
         let in_key = |error| CertificateError::Parse { path: files.key.clone(), error };
         let chain = pem::parse_certificates(&self.cert).map_err(in_cert)?;
         let key = pem::parse_private_key(&self.key).map_err(in_key)?;
-        let chain = pem::key_owner_first(chain, &key);
+        let chain = pem::leaf_first(chain, &key);
         let validity = pem::validity_period(&chain[0]).map_err(in_cert)?;
         let now = SystemTime::now();
         let time_check = if now < validity.start {

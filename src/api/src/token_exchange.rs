@@ -108,8 +108,8 @@ async fn exchange_token(
     let exchange = async {
         let (applicant, proof) = form
             .and_then(|form| applicant(form, &org, &app, (&context.source, &context.request_id)))
-            .inspect_err(|_| api.service.device_refused(&context.source, &org))?;
-        let Reply { value, index } = api.service.enroll_with_proof(applicant, &proof).await?;
+            .inspect_err(|_| api.service.enrollment.count_rejection(&context.source, &org))?;
+        let Reply { value, index } = api.service.enrollment.enroll_with_proof(applicant, &proof).await?;
         let word = match value {
             Admission::Enrolled(enrolled) => {
                 let response = ApiResponse::of(Reply { value: *enrolled, index }, exchanged_view);
@@ -143,7 +143,7 @@ async fn begin_device_enrollment(
     let idp_id = non_empty(&request.body.0.idp_id);
     let reply = api
         .service
-        .device_code_for_enrollment(&request.call.source, (&org, &app), idp_id.as_deref())
+        .enrollment.begin_device_code(&request.call.source, (&org, &app), idp_id.as_deref())
         .await?;
     Ok(ApiResponse::of(reply, |code| code).secret())
 }

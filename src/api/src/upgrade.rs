@@ -30,5 +30,5 @@ async fn finish_upgrade(
 ) -> HandlerResult<RaisedView> {
     let OptionalBody(UpgradeOrder { without }) = request.body;
     let without = without.iter().map(|id| node_id(id)).collect::<Result<_, _>>()?;
-    Ok(ApiResponse::of(api.service.finish_upgrade(&request.call, without).await?, raised_view))
+    Ok(ApiResponse::of(api.service.upgrades.finish(&request.call, without).await?, raised_view))
 }

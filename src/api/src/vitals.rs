@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use peat_gateway_api_types::{AskedMember, BackupStatus, MemberBackups, MemberVitals};
-use peat_gateway_cluster::MemberAnswer;
+use peat_gateway_cluster::MemberResponse;
 use peat_gateway_control::vitals::Survey;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -17,7 +17,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 fn respond<T, V>(survey: Survey<T>, view: fn(AskedMember, Option<T>) -> V) -> ApiResponse<Vec<V>> {
-    let to_view = |MemberAnswer { node_id, name, answer }: MemberAnswer<T>| {
+    let to_view = |MemberResponse { node_id, name, answer }: MemberResponse<T>| {
         let problem = answer.as_ref().err().cloned();
         view(AskedMember { node_id: node_id.to_string(), name, problem }, answer.ok())
     };
@@ -34,7 +34,7 @@ async fn list_vitals(
     State(api): State<Api>,
     request: ReadRequest<()>,
 ) -> HandlerResult<Vec<MemberVitals>> {
-    Ok(respond(api.service.vitals(&request.call).await?, |member, vitals| MemberVitals {
+    Ok(respond(api.service.nodes.vitals(&request.call).await?, |member, vitals| MemberVitals {
         member,
         vitals,
     }))
@@ -46,7 +46,7 @@ async fn list_backups(
     State(api): State<Api>,
     request: ReadRequest<()>,
 ) -> HandlerResult<Vec<MemberBackups>> {
-    Ok(respond_with_backups(api.service.backups(&request.call).await?))
+    Ok(respond_with_backups(api.service.nodes.backups(&request.call).await?))
 }
 
 /// Saves a snapshot on each member that has a backup directory.
@@ -62,6 +62,6 @@ async fn back_up_now(
     State(api): State<Api>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<Vec<MemberBackups>> {
-    Ok(respond_with_backups(api.service.back_up_now(&request.call).await?)
+    Ok(respond_with_backups(api.service.nodes.start_backup(&request.call).await?)
         .with_status(StatusCode::ACCEPTED))
 }

@@ -9,8 +9,8 @@ use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::WatchHello;
 use peat_gateway_api_types::query::{self, WatchQuery};
-use peat_gateway_control::reach::Reach;
-use peat_gateway_control::watch::{News, Topic};
+use peat_gateway_control::scope::Scope;
+use peat_gateway_control::watch::{WatchEvent, Topic};
 use peat_gateway_control::{Error, Reply};
 use peat_gateway_host::clock::unix_ms;
 use serde_json::json;
@@ -59,7 +59,7 @@ async fn watch(
     let topics = topics.into_iter().map(topic).collect();
     let permit = api.service.capacity.watchers.take()?;
     let Reply { value: watcher, index } =
-        api.service.watch(request.call, Reach { org: org_id, app: None }, topics, after).await?;
+        api.service.watches.start(request.call, Scope { org: org_id, app: None }, topics, after).await?;
     let hello = hello(&api, index).await?;
     let first = Event::default().event("hello").id(watcher.position().to_string()).json_data(hello);
     let (outlet, news) = mpsc::channel(QUEUED_MAX);
@@ -87,26 +87,26 @@ fn topic(topic: query::Topic) -> Topic {
 }
 
 async fn hello(api: &Api, index: u64) -> Result<WatchHello, Error> {
-    let (node, ui) = (api.service.local_status(), api.ui.clone());
+    let (node, ui) = (api.service.status.local(), api.ui.clone());
     Ok(WatchHello {
-        cluster: api.service.own_cluster_id().map(hex::encode),
+        cluster: api.service.status.cluster_id().map(hex::encode),
         node: node.name,
         build: node.build_version,
         ui: tokio::task::spawn_blocking(move || ui.hash()).await.map_err(Error::internal)?,
-        version: api.service.cluster_version(),
+        version: api.service.status.cluster_version(),
         index,
         now_ms: unix_ms(),
     })
 }
 
-fn message((index, news): (u64, News)) -> Result<Event, axum::Error> {
+fn message((index, news): (u64, WatchEvent)) -> Result<Event, axum::Error> {
     let named = |name| Event::default().event(name).id(index.to_string());
     match news {
-        News::Changed(paths) => named("changed").json_data(paths),
-        News::Flow(flows) => named("flow").json_data(flows),
-        News::Cluster(cluster) => {
+        WatchEvent::Changed(paths) => named("changed").json_data(paths),
+        WatchEvent::Flow(flows) => named("flow").json_data(flows),
+        WatchEvent::Cluster(cluster) => {
             named("cluster").json_data(cluster_view(cluster.0.clone(), cluster.1.clone()))
         }
-        News::Reset(why) => named("reset").json_data(json!({ "why": why })),
+        WatchEvent::Reset(why) => named("reset").json_data(json!({ "why": why })),
     }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use peat_gateway::measure::{Changes, Done, FORMATION, Order, producer};
+use peat_gateway::measure::{Changes, LoadResult, FORMATION, LoadRequest, producer};
 use serde_json::json;
 
 use super::cluster::Cluster;
@@ -58,7 +58,7 @@ impl Journal {
         in_flight: usize,
         load: Duration,
     ) -> anyhow::Result<Sample> {
-        let request = Order {
+        let request = LoadRequest {
             number: self.next,
             producers: PRODUCERS,
             in_flight,
@@ -74,20 +74,20 @@ impl Journal {
     /// # Errors
     /// The leader could not append.
     pub(super) async fn write(&mut self, changes: Changes) -> anyhow::Result<()> {
-        self.execute(Order { number: self.next, changes: Some(changes), ..Order::default() })
+        self.execute(LoadRequest { number: self.next, changes: Some(changes), ..LoadRequest::default() })
             .await
             .map(drop)
     }
 
-    async fn execute(&mut self, request: Order) -> anyhow::Result<Sample> {
+    async fn execute(&mut self, request: LoadRequest) -> anyhow::Result<Sample> {
         self.next += 1;
-        request.place(&self.orders)?;
+        request.submit(&self.orders)?;
         let result = request.result_file(&self.orders);
         let text = wait_until(&mut self.cluster.servers, "the leader to append", || async {
             std::fs::read(&result).ok()
         })
         .await?;
-        let done: Done = serde_json::from_slice(&text).context("the result can't be read")?;
+        let done: LoadResult = serde_json::from_slice(&text).context("the result can't be read")?;
         if let Some(failure) = done.failure {
             bail!("the journal load stopped early: {failure}");
         }

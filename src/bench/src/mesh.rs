@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use peat_gateway_cli::tool::write;
 use peat_gateway_mesh::credentials::Credentials;
-use peat_gateway_mesh::node::habits::{Habits, PeatMesh};
+use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh};
 use peat_gateway_mesh::node::workload::{Changes, Workload};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use serde_json::{Value, json};
@@ -125,10 +125,10 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
         rows = reconnection_rows(parameters, directory).await?;
     }
     for (name, habits) in [
-        ("mesh/hour/gentle", Habits::Gentle),
+        ("mesh/hour/gentle", PeerProfile::Gentle),
         (
             "mesh/hour/peat-mesh-0.6",
-            Habits::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() }),
+            PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() }),
         ),
     ] {
         if !arguments.wants(name) {
@@ -171,7 +171,7 @@ fn row(
 /// Starts three nodes whose formation dials one mesh node, and that node.
 async fn start(
     directory: &Path,
-    habits: Habits,
+    habits: PeerProfile,
 ) -> anyhow::Result<(Cluster, Credentials, MeshNode)> {
     let mut cluster = gateway::start(directory, 0).await?;
     let bind = ([127, 0, 0, 1], free_ports(1)?[0]).into();
@@ -185,7 +185,7 @@ async fn start(
 }
 
 async fn reconnect(parameters: MeshParameters, directory: &Path) -> anyhow::Result<Reconnection> {
-    let habits = Habits::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
+    let habits = PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() });
     let (mut cluster, credentials, mut node) = start(directory, habits).await?;
     node.set_online(false).await?;
     let mut tracker = DeliveryTracker::new(directory.join("sinks"));
@@ -234,7 +234,7 @@ async fn reconnect(parameters: MeshParameters, directory: &Path) -> anyhow::Resu
 async fn hour(
     parameters: MeshParameters,
     directory: &Path,
-    habits: Habits,
+    habits: PeerProfile,
 ) -> anyhow::Result<[f64; 2]> {
     let (mut cluster, _, node) = start(directory, habits).await?;
     let workload = Workload {

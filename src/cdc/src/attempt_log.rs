@@ -8,9 +8,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::SinkNews;
+use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::record::{
-    ANSWER_BYTES_MAX, ATTEMPTS_KEPT, Attempt, HaltCause, Sink, Trouble,
+    RESPONSE_BYTES_MAX, ATTEMPTS_KEPT, Attempt, HaltCause, Sink, DeliveryFailure,
 };
 use tokio::sync::Notify;
 
@@ -33,14 +33,14 @@ pub(crate) struct AttemptLog {
 #[derive(Default)]
 struct PendingReport {
     attempts: VecDeque<Attempt>,
-    failure: Option<Trouble>,
+    failure: Option<DeliveryFailure>,
     halt: Option<HaltCause>,
 }
 
 impl AttemptLog {
     /// Creates an attempt log from the stored failure, so that a leader change doesn't reset the five-day
     /// limit.
-    pub(crate) fn new(sink: Sink, failure: Option<Trouble>) -> Self {
+    pub(crate) fn new(sink: Sink, failure: Option<DeliveryFailure>) -> Self {
         Self {
             sink,
             pending: Mutex::new(PendingReport { failure, ..PendingReport::default() }),
@@ -65,7 +65,7 @@ impl AttemptLog {
             let since = pending.failure.as_ref().map_or(now, |previous| previous.since);
             let (status, reason) = (failure.status, truncate(&failure.reason));
             pending.failure =
-                Some(Trouble { since, status, reason, next_try_at: now + milliseconds(delay) });
+                Some(DeliveryFailure { since, status, reason, next_try_at: now + milliseconds(delay) });
             if now.saturating_sub(since) >= FAILING_MS_MAX {
                 pending.halt.get_or_insert(HaltCause::Failing);
             }
@@ -107,7 +107,7 @@ impl AttemptLog {
                 .drain(..)
                 .map(|attempt| Attempt { request: request.to_owned(), ..attempt })
                 .collect();
-            (SinkNews::Tried { attempts, trouble: pending.failure.clone() }, pending.halt.take())
+            (SinkUpdate::Tried { attempts, trouble: pending.failure.clone() }, pending.halt.take())
         };
         journal.report(&self.sink, update).await?;
         // If the halt fails to commit, it is requested again for as long as its cause persists.
@@ -133,7 +133,7 @@ pub(crate) async fn halt_sink<J: Journal>(
     sink: &Sink,
     cause: HaltCause,
 ) -> Result<(), WorkError> {
-    journal.report(sink, SinkNews::Halted(cause)).await?;
+    journal.report(sink, SinkUpdate::Halted(cause)).await?;
     tracing::warn!(
         org = %sink.org_id, sink = %sink.sink_id, cause = cause.word(),
         "delivery to this sink has stopped; run `peat-gateway sink status` for next steps"
@@ -166,5 +166,5 @@ pub fn attempt(
 
 /// Truncates text to the maximum length allowed in a command.
 pub(crate) fn truncate(text: &str) -> String {
-    text.split_at(text.floor_char_boundary(ANSWER_BYTES_MAX)).0.to_owned()
+    text.split_at(text.floor_char_boundary(RESPONSE_BYTES_MAX)).0.to_owned()
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use automerge::Automerge;
 use peat_gateway_mesh::json;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::query::{self, DocumentContent, JournalledEvent};
+use peat_gateway_state::query::{self, DocumentContent, JournaledEvent};
 use peat_gateway_state::record::{Document, EventKind, JournalEvent, Provenance, Sink, event_id};
 use peat_gateway_state::{ReadError, Reader, Space};
 use sha2::{Digest, Sha256};
@@ -42,7 +42,7 @@ impl Contents {
     }
 
     /// Returns the sink's next documents after sequence `after`, and the last sequence that the read covered.
-    pub(crate) fn read(&mut self, after: u64) -> Result<(Vec<JournalledEvent>, u64), ReadError> {
+    pub(crate) fn read(&mut self, after: u64) -> Result<(Vec<JournaledEvent>, u64), ReadError> {
         let (view, Sink { org_id, filter, created_at, .. }) = (self.view.as_ref(), &self.sink);
         self.listed = self.listed.split_off(&(after + 1));
         if self.listed.is_empty() {
@@ -75,7 +75,7 @@ pub(crate) fn document(
     org: &OrgId,
     app: &AppId,
     key: &DocumentKey,
-) -> Result<Option<JournalledEvent>, ReadError> {
+) -> Result<Option<JournaledEvent>, ReadError> {
     let Some(stored) = query::document_content(view, org, app, key)? else { return Ok(None) };
     let head = &stored.document;
     let loaded = (!head.deleted).then(|| load(&stored)).transpose()?;
@@ -105,7 +105,7 @@ pub(crate) fn document(
         provenance: Some(provenance).filter(|known| *known != Provenance::default()),
         wrapping: loaded.as_ref().and_then(unwrap::wrapping),
     };
-    Ok(Some(JournalledEvent { sequence: head.sequence.unwrap_or(0), event }))
+    Ok(Some(JournaledEvent { sequence: head.sequence.unwrap_or(0), event }))
 }
 
 /// Builds an Automerge document from the stored content.

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use peat_gateway_state::ReadError;
-use peat_gateway_state::command::LetterReport;
+use peat_gateway_state::command::DeadLetterReport;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::{DeadLetter, Sink};
 use tokio::time::Instant;
@@ -57,7 +57,7 @@ pub(crate) enum Task {
 type FetchResult = Result<Option<Delivery>, Arc<BlockingReadError>>;
 
 enum Completion {
-    Reported(LetterReport, Result<(), WorkError>),
+    Reported(DeadLetterReport, Result<(), WorkError>),
     Read(Result<Vec<DeadLetter>, BlockingReadError>),
     Fetched(Vec<(u64, FetchResult)>),
     BackoffElapsed,

@@ -12,9 +12,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use peat_gateway_state::command::{LetterReport, REPORT_ENTRIES_MAX, Refused};
+use peat_gateway_state::command::{DeadLetterReport, REPORT_ENTRIES_MAX, RejectedEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::record::{DeadLetter, DeliveryOrder, LetterCount, LetterState};
+use peat_gateway_state::record::{DeadLetter, DeliveryOrder, DeadLetterCount, DeadLetterState};
 
 use super::attempt_log::truncate;
 use super::journal::UnjournaledEvents;
@@ -32,7 +32,7 @@ pub(crate) struct DeadLetters {
     /// The sequences of the dead letters that are ready for redelivery.
     ready: BTreeSet<u64>,
     /// Results that haven't been reported to the cluster yet.
-    report: LetterReport,
+    report: DeadLetterReport,
     unjournaled: UnjournaledEvents,
 }
 
@@ -45,9 +45,9 @@ struct DeadLetterEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// The cluster hasn't stored the dead letter yet. Contains the state that it will be stored with.
-    Pending(LetterState),
+    Pending(DeadLetterState),
     /// The dead letter is in the replicated state.
-    Stored(LetterState),
+    Stored(DeadLetterState),
     /// Redelivery of the dead letter is in flight.
     InFlight,
 }
@@ -74,7 +74,7 @@ impl DeadLetters {
 
     /// Whether the dead-letter queue has room for another event of this size.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
-        let count = LetterCount { letters: self.entries.len() as u64, bytes: self.bytes };
+        let count = DeadLetterCount { letters: self.entries.len() as u64, bytes: self.bytes };
         count.has_room(bytes as u64)
     }
 
@@ -85,7 +85,7 @@ impl DeadLetters {
         attempts: u32,
         failure: Option<&Failure>,
     ) {
-        let state = if attempts > 0 { LetterState::Refused } else { LetterState::Due };
+        let state = if attempts > 0 { DeadLetterState::Refused } else { DeadLetterState::Due };
         let (sequence, bytes) = (delivery.sequence, delivery.body.len() as u64);
         let stage = Stage::Pending(state);
         self.insert(sequence, DeadLetterEntry { document: document(delivery), bytes, stage });
@@ -108,7 +108,7 @@ impl DeadLetters {
     /// Records that a dead letter's event could not be read. It becomes ready again after the next reload.
     pub(crate) fn record_fetch_failure(&mut self, sequence: u64) {
         if let Some(entry) = self.entries.get_mut(&sequence) {
-            entry.stage = Stage::Stored(LetterState::Due);
+            entry.stage = Stage::Stored(DeadLetterState::Due);
         }
     }
 
@@ -127,29 +127,29 @@ impl DeadLetters {
     pub(crate) fn record_rejected(&mut self, sequence: u64, attempts: u32, failure: &Failure) {
         self.report.refused.push(report_entry(sequence, attempts, Some(failure)));
         if let Some(entry) = self.entries.get_mut(&sequence) {
-            entry.stage = Stage::Stored(LetterState::Refused);
+            entry.stage = Stage::Stored(DeadLetterState::Refused);
         }
     }
 
     /// Takes the next report for the cluster, if any. Redrive results are reported before new dead letters,
     /// because successful redrives free up the space that new dead letters need.
-    pub(crate) fn take_report(&mut self) -> Option<LetterReport> {
+    pub(crate) fn take_report(&mut self) -> Option<DeadLetterReport> {
         fn first<T>(all: &mut Vec<T>) -> Vec<T> {
             all.drain(..all.len().min(REPORT_ENTRIES_MAX)).collect()
         }
-        let mut report = LetterReport {
+        let mut report = DeadLetterReport {
             delivered: first(&mut self.report.delivered),
             refused: first(&mut self.report.refused),
             set_aside: Vec::new(),
         };
-        if report == LetterReport::default() {
+        if report == DeadLetterReport::default() {
             report.set_aside = first(&mut self.report.set_aside);
         }
-        (report != LetterReport::default()).then_some(report)
+        (report != DeadLetterReport::default()).then_some(report)
     }
 
     /// Returns the events in a report that the cluster can't copy from the journal.
-    pub(crate) fn unjournaled(&self, report: &LetterReport) -> UnjournaledEvents {
+    pub(crate) fn unjournaled(&self, report: &DeadLetterReport) -> UnjournaledEvents {
         let copies = report
             .set_aside
             .iter()
@@ -165,8 +165,8 @@ impl DeadLetters {
     }
 
     /// Records that the cluster has committed a report.
-    pub(crate) fn record_committed(&mut self, report: &LetterReport) {
-        for Refused { sequence, .. } in &report.set_aside {
+    pub(crate) fn record_committed(&mut self, report: &DeadLetterReport) {
+        for RejectedEvent { sequence, .. } in &report.set_aside {
             self.unjournaled.remove(sequence);
             let Some(entry) = self.entries.get_mut(sequence) else { continue };
             if let Stage::Pending(state) = entry.stage {
@@ -178,7 +178,7 @@ impl DeadLetters {
     }
 
     /// Requeues a report that failed to commit, ahead of any newer results.
-    pub(crate) fn requeue(&mut self, mut report: LetterReport) {
+    pub(crate) fn requeue(&mut self, mut report: DeadLetterReport) {
         report.set_aside.append(&mut self.report.set_aside);
         report.delivered.append(&mut self.report.delivered);
         report.refused.append(&mut self.report.refused);
@@ -196,7 +196,7 @@ impl DeadLetters {
         for stored in stored.into_iter().filter(|entry| !delivered.contains(&entry.sequence)) {
             let stage = match before.remove(&stored.sequence).map(|entry| entry.stage) {
                 Some(Stage::InFlight) => Stage::InFlight,
-                _ if rejected.contains(&stored.sequence) => Stage::Stored(LetterState::Refused),
+                _ if rejected.contains(&stored.sequence) => Stage::Stored(DeadLetterState::Refused),
                 _ => Stage::Stored(stored.state),
             };
             let document = (stored.app_id, stored.document);
@@ -239,7 +239,7 @@ impl DeadLetters {
         };
         let due = sequences.iter().take(limit).filter(|sequence| {
             let entry = self.entries.get(sequence);
-            entry.is_some_and(|entry| entry.stage == Stage::Stored(LetterState::Due))
+            entry.is_some_and(|entry| entry.stage == Stage::Stored(DeadLetterState::Due))
         });
         self.ready.extend(due);
     }
@@ -249,8 +249,8 @@ fn document(delivery: &Delivery) -> DocumentId {
     (delivery.app.clone(), delivery.document.clone())
 }
 
-fn report_entry(sequence: u64, attempts: u32, failure: Option<&Failure>) -> Refused {
-    Refused {
+fn report_entry(sequence: u64, attempts: u32, failure: Option<&Failure>) -> RejectedEvent {
+    RejectedEvent {
         sequence,
         attempts,
         answer: failure.map(|failure| truncate(&failure.reason)).unwrap_or_default(),

@@ -13,7 +13,7 @@
 use bytes::Bytes;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
-use peat_gateway_state::query::JournalledEvent;
+use peat_gateway_state::query::JournaledEvent;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
@@ -54,8 +54,8 @@ struct ProvenanceFields<'a> {
 ///
 /// The patches are the journaled JSON text with line breaks removed. Invalid JSON is sent as a JSON string
 /// and empty text as `null`, so that one corrupt field can't block a sink.
-pub(crate) fn encode(org: &OrgId, stored: &JournalledEvent) -> Bytes {
-    let JournalledEvent { sequence, event } = stored;
+pub(crate) fn encode(org: &OrgId, stored: &JournaledEvent) -> Bytes {
+    let JournaledEvent { sequence, event } = stored;
     let head = json(&Head {
         org_id: org.as_str(),
         app_id: event.app_id.as_str(),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::query::JournalledEvent;
+use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::SinkFilter;
 use tokio::sync::mpsc;
 
@@ -101,7 +101,7 @@ async fn catch_up(
             tokio::task::spawn_blocking(move || (contents.read(after), contents)).await.ok()?;
         match read {
             Ok((events, through)) => {
-                let with_copy = |snapshot: JournalledEvent| {
+                let with_copy = |snapshot: JournaledEvent| {
                     let delivery = delivery(org, &snapshot, false);
                     Delivery { unjournalled: Some(Arc::new(snapshot.event)), ..delivery }
                 };
@@ -135,7 +135,7 @@ async fn read<J: Journal>(
 }
 
 /// Encodes an event for delivery.
-pub(crate) fn delivery(org: &OrgId, stored: &JournalledEvent, is_letter: bool) -> Delivery {
+pub(crate) fn delivery(org: &OrgId, stored: &JournaledEvent, is_letter: bool) -> Delivery {
     Delivery {
         sequence: stored.sequence,
         event_id: stored.event.event_id,
@@ -150,7 +150,7 @@ pub(crate) fn delivery(org: &OrgId, stored: &JournalledEvent, is_letter: bool) -
 }
 
 /// Filters and encodes events. Returns `None` if `events` is empty.
-pub(crate) fn batch(source: &Source, after: u64, events: &[JournalledEvent]) -> Option<Batch> {
+pub(crate) fn batch(source: &Source, after: u64, events: &[JournaledEvent]) -> Option<Batch> {
     let (first, last) = (events.first()?.sequence, events.last()?.sequence);
     if first > after + 1 && after > 0 {
         tracing::warn!(
@@ -163,7 +163,7 @@ pub(crate) fn batch(source: &Source, after: u64, events: &[JournalledEvent]) -> 
     }
     let deliveries = events
         .iter()
-        .filter(|JournalledEvent { event, .. }| {
+        .filter(|JournaledEvent { event, .. }| {
             source.filter.matches(&event.app_id, &event.document, event.kind)
         })
         .map(|stored| {

@@ -12,14 +12,14 @@ use peat_gateway_cluster::{Changes, ProposeError};
 use peat_gateway_keys::{Binding, KeyError, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
-    CommitCursors, CursorAdvance, DELIVERY_FROM, ENVELOPE_BYTES_MAX, IDENTITY_FROM, LetterReport,
-    PART_BYTES_MAX, ReportSink, SettleLetters, SinkNews, StagePart, StagedLetter, TrimJournal,
+    CommitCursors, CursorAdvance, DELIVERY_FROM, ENVELOPE_BYTES_MAX, IDENTITY_FROM, DeadLetterReport,
+    PART_BYTES_MAX, ReportSink, SettleDeadLetters, SinkUpdate, StagePart, StagedDeadLetter, TrimJournal,
 };
 use peat_gateway_state::ids::{Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::query::{self, JournalledEvent};
+use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{Cursor, DeadLetter, JournalEvent, JournalRow, Sink};
-use peat_gateway_state::{Command, Outcome, ReadError, Reader, Refusal, RefusalKind, codec};
+use peat_gateway_state::{Command, Outcome, ReadError, Reader, Rejection, RejectionKind, codec};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
 use tokio::sync::watch;
@@ -58,7 +58,7 @@ pub(crate) enum WorkError {
     Retryable(String),
     /// The state machine rejected the command, and would also reject a retry.
     #[error("the command was rejected: {}", .0.detail)]
-    Rejected(Refusal),
+    Rejected(Rejection),
 }
 
 /// Why a sink's credentials could not be loaded.
@@ -120,7 +120,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
     fn cursor(&self, org: &OrgId, sink: &SinkId) -> Result<Cursor, ReadError>;
 
     /// Returns events after sequence `after`, in order and within the read limits. Empty if there are no more.
-    fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournalledEvent>, ReadError>;
+    fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournaledEvent>, ReadError>;
 
     /// Returns the extent of one organization's journal. Reads a single row.
     fn extent(&self, org: &OrgId) -> Result<JournalExtent, ReadError>;
@@ -144,13 +144,13 @@ pub(crate) trait Journal: Send + Sync + 'static {
         org: &OrgId,
         sink: &SinkId,
         sequence: u64,
-    ) -> Result<Option<JournalledEvent>, ReadError>;
+    ) -> Result<Option<JournaledEvent>, ReadError>;
 
     /// Records new dead letters and the results of redrives.
     fn update_dead_letters(
         &self,
         sink: &Sink,
-        report: LetterReport,
+        report: DeadLetterReport,
         unjournaled: UnjournaledEvents,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
@@ -158,7 +158,7 @@ pub(crate) trait Journal: Send + Sync + 'static {
     fn report(
         &self,
         sink: &Sink,
-        update: SinkNews,
+        update: SinkUpdate,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
     /// Moves cursors forward.
@@ -194,17 +194,17 @@ impl ReplicatedJournal {
         org: &OrgId,
         sequence: u64,
         event: &JournalEvent,
-    ) -> Result<StagedLetter, WorkError> {
+    ) -> Result<StagedDeadLetter, WorkError> {
         let row = codec::encode(&JournalRow::of(sequence, event.clone()));
         let id = Hash32(Sha256::digest(&row).into());
-        let mut staged = StagedLetter {
+        let mut staged = StagedDeadLetter {
             app_id: event.app_id.clone(),
             document: event.document.clone(),
             id,
             parts: 0,
         };
         for bytes in row.chunks(PART_BYTES_MAX).map(<[u8]>::to_vec) {
-            let StagedLetter { app_id, document, id, parts: part } = staged.clone();
+            let StagedDeadLetter { app_id, document, id, parts: part } = staged.clone();
             let part = StagePart {
                 fence: self.work.fence,
                 org_id: org.clone(),
@@ -223,7 +223,7 @@ impl ReplicatedJournal {
     async fn propose(&self, command: Command) -> Result<(), WorkError> {
         match self.work.propose(command).await {
             Ok(committed) => match committed.outcome {
-                Outcome::Refused(rejection) if rejection.kind == RefusalKind::Fenced => {
+                Outcome::Refused(rejection) if rejection.kind == RejectionKind::Fenced => {
                     Err(WorkError::Fenced)
                 }
                 Outcome::Refused(rejection) => Err(WorkError::Rejected(rejection)),
@@ -269,7 +269,7 @@ impl Journal for ReplicatedJournal {
         Ok(query::cursor(&view, org, sink)?.unwrap_or_default())
     }
 
-    fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournalledEvent>, ReadError> {
+    fn events(&self, org: &OrgId, after: u64) -> Result<Vec<JournaledEvent>, ReadError> {
         let view = self.work.handle.local_view();
         query::journal_events(&view, org, after, READ_EVENTS_MAX, READ_BYTES_MAX)
     }
@@ -296,7 +296,7 @@ impl Journal for ReplicatedJournal {
     }
 
     fn dead_letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError> {
-        query::letters(&self.work.handle.local_view(), org, sink, None, usize::MAX)
+        query::dead_letters(&self.work.handle.local_view(), org, sink, None, usize::MAX)
     }
 
     fn dead_letter_event(
@@ -304,18 +304,18 @@ impl Journal for ReplicatedJournal {
         org: &OrgId,
         sink: &SinkId,
         sequence: u64,
-    ) -> Result<Option<JournalledEvent>, ReadError> {
-        query::letter_event(&self.work.handle.local_view(), org, sink, sequence)
+    ) -> Result<Option<JournaledEvent>, ReadError> {
+        query::dead_letter_event(&self.work.handle.local_view(), org, sink, sequence)
     }
 
     async fn update_dead_letters(
         &self,
         sink: &Sink,
-        mut report: LetterReport,
+        mut report: DeadLetterReport,
         unjournaled: UnjournaledEvents,
     ) -> Result<(), WorkError> {
         if self.work.handle.cluster_version() < IDENTITY_FROM {
-            report.drop_answer_headers();
+            report.drop_response_headers();
         }
         for entry in &mut report.set_aside {
             let Some(event) = unjournaled.get(&entry.sequence) else { continue };
@@ -331,11 +331,11 @@ impl Journal for ReplicatedJournal {
         }
         let fence = self.work.fence;
         let (org_id, sink_id) = (sink.org_id.clone(), sink.sink_id.clone());
-        let command = SettleLetters { fence, org_id, sink_id, report };
+        let command = SettleDeadLetters { fence, org_id, sink_id, report };
         self.propose(Command::SettleLetters(command)).await
     }
 
-    async fn report(&self, sink: &Sink, update: SinkNews) -> Result<(), WorkError> {
+    async fn report(&self, sink: &Sink, update: SinkUpdate) -> Result<(), WorkError> {
         if !matches!(self.supports_dead_letters(), Ok(true)) {
             return Err(WorkError::Retryable("the cluster upgrade is not finished".to_owned()));
         }

@@ -130,7 +130,7 @@ pub(crate) struct SinkMetrics {
 impl SinkMetrics {
     /// Counts an attempt. `None` means that it succeeded.
     pub(crate) fn attempt(&self, failure: Option<FailureClass>) {
-        let result = failure.map_or("delivered", FailureClass::word);
+        let result = failure.map_or("delivered", FailureClass::as_str);
         let labels = [self.org.as_str(), self.sink.as_str(), result];
         self.all.attempts.with_label_values(&labels).inc();
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use peat_gateway_state::command::SinkNews;
+use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::record::{Cursor, Sink};
 use tokio::task::{JoinError, JoinHandle};
@@ -282,7 +282,7 @@ async fn prepare<J: Journal>(
     let contents =
         cursor.is_catching_up().then(|| Contents::new(journal.view(), sink.clone())).transpose()?;
     if let Some(through) = contents.as_ref().map(|contents| contents.through) {
-        journal.report(sink, SinkNews::CatchesUp(through)).await?;
+        journal.report(sink, SinkUpdate::CatchesUp(through)).await?;
     }
     Ok(WorkerContext {
         // Read after the cursor, so that this includes any event that the cursor doesn't cover and that has

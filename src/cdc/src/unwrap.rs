@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use automerge::Automerge;
 use peat_gateway_mesh::value_wrapper;
-use peat_gateway_state::query::JournalledEvent;
+use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{EventKind, Wrapping};
 
 use super::versions;
@@ -21,8 +21,8 @@ pub fn wrapping(document: &Automerge) -> Option<Wrapping> {
 /// [`unwrap_value`]: peat_gateway_state::record::Sink::unwrap_value
 pub(crate) fn for_sink(
     unwrap_value: Option<bool>,
-    stored: &JournalledEvent,
-) -> Cow<'_, JournalledEvent> {
+    stored: &JournaledEvent,
+) -> Cow<'_, JournaledEvent> {
     let has_versions = stored.event.provenance.as_ref().is_some_and(|from| from.versions.is_some());
     if unwrap_value != Some(true) || stored.event.wrapping.is_none() && !has_versions {
         return Cow::Borrowed(stored);

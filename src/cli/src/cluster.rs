@@ -1,7 +1,7 @@
 //! `cluster`: manages the gateway's nodes.
 
 use clap::{Args, Subcommand};
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{
     AlarmView, ClusterView, JoinRequest, MembershipChangedView, NewMember, NodeView, Promotion,
     Removal, RemovedView, RestoredView, Transfer,
@@ -268,7 +268,7 @@ fn render_status(cluster: &Value) -> String {
 fn describe_hold(restored: &RestoredView) -> String {
     let as_of = restored.as_of.map_or_else(|| "-".to_owned(), amount::format_timestamp);
     let lines: String =
-        restored.unknown.iter().map(|what| format!("  {}\n", with_marks(what))).collect();
+        restored.unknown.iter().map(|what| format!("  {}\n", replace_invisible(what))).collect();
     format!(
         "restored from a backup as of {as_of}: delivery and mesh observation are paused until `peat-gateway cluster \
          release`. The backup doesn't record:\n{lines}"
@@ -279,7 +279,7 @@ fn describe_hold(restored: &RestoredView) -> String {
 fn problems(nodes: &[Value]) -> String {
     let line = |node: &Value| {
         let problem = field!(NodeView: problem).decode(node).flatten()?;
-        Some(format!("node {}: {}\n", field!(NodeView: node_id).text(node), with_marks(&problem)))
+        Some(format!("node {}: {}\n", field!(NodeView: node_id).text(node), replace_invisible(&problem)))
     };
     nodes.iter().filter_map(line).collect()
 }

@@ -153,7 +153,7 @@ fn read_token(environment: &dyn Environment, file: &Path) -> Result<Secret, Erro
 
 /// Returns the first token. The gateway's token file may list several, one per line, and all are valid.
 fn parse_token(text: &str) -> Result<Secret, Error> {
-    let tokens = Secret::saved(text);
+    let tokens = Secret::parse(text);
     let tokens = tokens.map_err(|why| Error::Usage(format!("the token is {why}")))?;
     Ok(Secret::new(tokens.first()))
 }

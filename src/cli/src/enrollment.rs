@@ -190,7 +190,7 @@ fn enrollment_token(file: &Path) -> Result<Secret, Failure> {
     };
     let text = Process.read_file(file).map(Zeroizing::new);
     let text = text.map_err(|error| unusable(error.to_string()))?;
-    Secret::saved(&text).map_err(|why| unusable(format!("it is {why}")))
+    Secret::parse(&text).map_err(|why| unusable(format!("it is {why}")))
 }
 
 /// The gateway's enrollment response, as saved by a device.

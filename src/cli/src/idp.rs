@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{
     CertificateSettings, Finding, OidcSettings, ProviderBody, ProviderCheckView, ProviderKind,
     ProviderView, SamlSettings, UsedFor,
@@ -214,7 +214,7 @@ fn report(format: Format, response: &Response<ProviderCheckView>) -> Result<(), 
     let check = response.decode()?;
     let line = |finding: &Finding| {
         let verdict = if finding.ok { "ok   " } else { "ERROR" };
-        format!("{verdict}  {}\n", with_marks(&finding.text))
+        format!("{verdict}  {}\n", replace_invisible(&finding.text))
     };
     output::write(&match format {
         Format::Json => output::json(response.json()),

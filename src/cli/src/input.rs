@@ -46,14 +46,14 @@ pub(crate) fn invalid(message: impl Into<String>) -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use peat_gateway_api_types::{Credentials, Written};
+    use peat_gateway_api_types::{Credentials, RuleCondition};
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn invalid_json_fails_like_a_rejected_body_and_names_the_field() {
-        let failure = from_json::<Written>("--when", json!({"not": {"claim": 5}})).unwrap_err();
+        let failure = from_json::<RuleCondition>("--when", json!({"not": {"claim": 5}})).unwrap_err();
         assert_eq!(failure.exit(), Exit::of_status(422));
         assert!(failure.message().starts_with("invalid --when: not.claim: "), "{failure:?}");
     }

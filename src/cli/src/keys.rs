@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{KeysView, NodeKeysView, RewrapOrder, RewrapView};
 use peat_gateway_client::{Request, requests};
 use peat_gateway_cluster::backup::Progress;
@@ -115,7 +115,7 @@ pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> 
     }
     let mut remaining = in_use.decode()?;
     let done = remaining.remove(&keys.configured).unwrap_or(0);
-    let (total, configured) = (remaining.values().sum::<u64>(), with_marks(&keys.configured));
+    let (total, configured) = (remaining.values().sum::<u64>(), replace_invisible(&keys.configured));
     let mut text = format!("{total} secrets would be rewrapped with {configured}\n");
     for (key, count) in &remaining {
         text.push_str(&format!("  {count} are encrypted with {key}\n"));

@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 
 use clap::ValueEnum;
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 
@@ -168,7 +168,7 @@ pub(crate) fn full_cell(value: Option<&Value>) -> String {
         Some(Value::String(text)) => text.clone(),
         Some(other) => other.to_string(),
     };
-    with_marks(&text)
+    replace_invisible(&text)
 }
 
 #[cfg(test)]

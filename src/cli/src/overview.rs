@@ -2,7 +2,7 @@
 
 use clap::Args;
 use clap::builder::TypedValueParser;
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::{DryRunQuery, SearchQuery, Topic, Topics, WatchQuery};
 use peat_gateway_api_types::{DeletionPreview, SearchHit};
 use peat_gateway_client::{Request, requests};
@@ -81,7 +81,7 @@ pub(super) async fn watch(arguments: WatchArguments) -> Result<(), Failure> {
         while let Some(end) = pending.windows(2).position(|pair| pair == b"\n\n") {
             let message: Vec<u8> = pending.drain(..end + 2).collect();
             if let Some(message) = read_message(&String::from_utf8_lossy(&message)) {
-                output::write(&format!("{}\n", with_marks(&message.to_string())))?;
+                output::write(&format!("{}\n", replace_invisible(&message.to_string())))?;
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use peat_gateway_cluster::backup::{self, Backup, Inspection, RecoverOptions, Survey};
+use peat_gateway_cluster::backup::{self, Backup, Inspection, RecoverOptions, RecoveryPreview};
 use peat_gateway_config::path_argument;
 use serde_json::{Value, json};
 
@@ -77,7 +77,7 @@ pub(super) fn run(arguments: Arguments, format: Format) -> Result<(), Failure> {
                 inspection.state_hash.to_string()
             }
             None => {
-                let survey = backup::survey(&data_dir, keep_unconfirmed)?;
+                let survey = backup::preview_recovery(&data_dir, keep_unconfirmed)?;
                 output::write(&render_survey(format, &survey))?;
                 survey.kept_hash.to_string()
             }
@@ -111,7 +111,7 @@ fn describe_snapshot(format: Format, inspection: &Inspection) -> String {
     }
 }
 
-fn render_survey(format: Format, survey: &Survey) -> String {
+fn render_survey(format: Format, survey: &RecoveryPreview) -> String {
     let record = survey_json(survey);
     let list = |name: &str| record.get(name).and_then(Value::as_array).cloned().unwrap_or_default();
     if format == Format::Json {
@@ -136,7 +136,7 @@ fn render_survey(format: Format, survey: &Survey) -> String {
 }
 
 /// Describes what may be lost.
-fn losses(survey: &Survey) -> String {
+fn losses(survey: &RecoveryPreview) -> String {
     let discarded = survey.pending.iter().filter(|entry| !entry.kept).count();
     let risky = survey.pending.iter().filter(|entry| entry.kept && !entry.committed).count();
     let mut text = String::from(
@@ -163,7 +163,7 @@ fn losses(survey: &Survey) -> String {
     text
 }
 
-fn survey_json(survey: &Survey) -> Value {
+fn survey_json(survey: &RecoveryPreview) -> Value {
     let members = survey.members.iter().map(|member| {
         json!({
             "node_id": member.node_id.to_string(),

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 use peat_gateway_api_types::{
-    Claims, RuleBody, RuleEffect, RuleView, SimulationBody, SimulationView, TriedRule, Written,
+    Claims, RuleBody, RuleEffect, RuleView, SimulationBody, SimulationView, TriedRule, RuleCondition,
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
@@ -59,7 +59,7 @@ enum Verb {
 struct RuleOptions {
     /// Claim that must equal or contain a value, such as realm_access.roles=pilot; if repeated, all must match
     #[arg(long = "claim", value_name = "PATH=VALUE", value_parser = equality, required_unless_present = "when")]
-    claims: Vec<Written>,
+    claims: Vec<RuleCondition>,
     /// JSON condition that must hold in addition to any --claim
     #[arg(long, value_name = "JSON", value_parser = object)]
     when: Option<Map<String, Value>>,
@@ -88,9 +88,9 @@ impl RuleOptions {
         if let Some(when) = self.when {
             conditions.push(from_json("--when", when.into())?);
         }
-        let when = match <[Written; 1]>::try_from(conditions) {
+        let when = match <[RuleCondition; 1]>::try_from(conditions) {
             Ok([only]) => only,
-            Err(all) => Written { all: Some(all), ..Default::default() },
+            Err(all) => RuleCondition { all: Some(all), ..Default::default() },
         };
         Ok(RuleBody {
             when: Some(when),
@@ -148,14 +148,14 @@ impl SimulationInput {
     }
 }
 
-fn equality(text: &str) -> Result<Written, &'static str> {
+fn equality(text: &str) -> Result<RuleCondition, &'static str> {
     let (claim, value) =
         text.split_once('=').ok_or("expected PATH=VALUE, such as groups=pilots")?;
     if claim.ends_with(['!', '<', '>', '~']) || value.starts_with('=') {
         return Err("only a single = is supported here; use --when for other comparisons");
     }
     let (claim, equals) = (Some(claim.trim().into()), Some(value.trim().into()));
-    Ok(Written { claim, equals, ..Default::default() })
+    Ok(RuleCondition { claim, equals, ..Default::default() })
 }
 
 fn object(text: &str) -> Result<Map<String, Value>, String> {

@@ -44,12 +44,12 @@ pub fn on_threads<T>(threads: Option<usize>, work: impl Future<Output = T>) -> s
     let runtime = runtime.enable_all().build()?;
     let result = runtime.block_on(work);
     // Tasks may hold the store, which must be closed before process exit tears down RocksDB's threads.
-    runtime.shutdown_timeout(TASKS_END_LIMIT);
+    runtime.shutdown_timeout(TASK_SHUTDOWN_TIMEOUT);
     Ok(result)
 }
 
 /// How long tasks have to finish at shutdown. Tasks that are still blocked after that are abandoned.
-pub const TASKS_END_LIMIT: Duration = Duration::from_secs(5);
+pub const TASK_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs I/O-bound work on the calling thread.
 ///

@@ -1,7 +1,7 @@
 //! `cluster upgrade`, which enables a newer build's commands, and `cluster settings`.
 
 use clap::Args;
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{
     RaisedView, SettingsPatch, SettingsView, UpgradeOrder, UpgradeView, Who,
 };
@@ -74,7 +74,7 @@ pub(super) fn describe(upgrade: &UpgradeView) -> String {
     let UpgradeView { to, held_back_by, automatic_in_ms } = upgrade;
     if !held_back_by.is_empty() {
         let lines: String =
-            held_back_by.iter().map(|reason| format!("  {}\n", with_marks(reason))).collect();
+            held_back_by.iter().map(|reason| format!("  {}\n", replace_invisible(reason))).collect();
         return format!("upgrade to version {to} is blocked by\n{lines}");
     }
     match automatic_in_ms {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{MemberBackups, MemberVitals};
 use peat_gateway_client::requests;
 
@@ -73,7 +73,7 @@ fn first_failure(
     reason: fn(&MemberBackups) -> Option<&str>,
 ) -> Option<Failure> {
     nodes.iter().find_map(|node| {
-        let reason = with_marks(reason(node)?);
+        let reason = replace_invisible(reason(node)?);
         let name = output::cell(Some(&node.member.name.as_str().into()));
         Some(Failure::new(Exit::Failed, format!("{name} failed to save a backup: {reason}")))
     })

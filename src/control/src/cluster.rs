@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::{
-    Changes, Committed, Consistency, Handle, KeyDepth, LivenessError, MemberAnswer,
-    MembershipChanged, MembershipError, MembershipOrder, MembershipView, NodeHealth, NodeStatus,
-    ProposeError, RaiseError, Raised, ReadIndexError, ReadinessError, Tap, Upgrade,
+    Changes, Committed, Consistency, Handle, KeyDepth, LivenessError, MemberResponse,
+    MembershipChanged, MembershipError, MembershipCommand, MembershipView, NodeHealth, NodeStatus,
+    ProposeError, RaiseError, VersionRaised, ReadIndexError, ReadinessError, Tap, Upgrade,
 };
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::{Actor, Envelope, Reader};
@@ -112,7 +112,7 @@ pub trait Cluster: Send + Sync + 'static {
         &'a self,
         _query: &'a str,
         _timeout: Duration,
-    ) -> BoxFuture<'a, Vec<MemberAnswer>> {
+    ) -> BoxFuture<'a, Vec<MemberResponse>> {
         std::future::ready(Vec::new()).boxed()
     }
 
@@ -140,12 +140,12 @@ pub trait Cluster: Send + Sync + 'static {
         actor: Actor,
         without: Vec<NodeId>,
         timeout: Duration,
-    ) -> BoxFuture<'_, Result<Raised, RaiseError>>;
+    ) -> BoxFuture<'_, Result<VersionRaised, RaiseError>>;
 
     /// Changes the cluster membership or transfers leadership.
     fn change_members(
         &self,
-        order: MembershipOrder,
+        order: MembershipCommand,
         actor: Actor,
         expected: Option<u64>,
         timeout: Duration,
@@ -240,8 +240,8 @@ impl Cluster for Handle {
         Handle::named_members(self)
     }
 
-    fn survey<'a>(&'a self, query: &'a str, timeout: Duration) -> BoxFuture<'a, Vec<MemberAnswer>> {
-        Handle::survey(self, query, timeout).boxed()
+    fn survey<'a>(&'a self, query: &'a str, timeout: Duration) -> BoxFuture<'a, Vec<MemberResponse>> {
+        Handle::query_members(self, query, timeout).boxed()
     }
 
     fn node_id(&self) -> NodeId {
@@ -273,13 +273,13 @@ impl Cluster for Handle {
         actor: Actor,
         without: Vec<NodeId>,
         timeout: Duration,
-    ) -> BoxFuture<'_, Result<Raised, RaiseError>> {
+    ) -> BoxFuture<'_, Result<VersionRaised, RaiseError>> {
         Handle::raise_version(self, actor, without, timeout).boxed()
     }
 
     fn change_members(
         &self,
-        order: MembershipOrder,
+        order: MembershipCommand,
         actor: Actor,
         expected: Option<u64>,
         timeout: Duration,
@@ -292,7 +292,7 @@ impl Cluster for Handle {
     }
 
     fn found(&self, timeout: Duration) -> BoxFuture<'_, Result<(), MembershipError>> {
-        Handle::found(self, timeout).boxed()
+        Handle::bootstrap(self, timeout).boxed()
     }
 
     fn join<'a>(

@@ -12,9 +12,9 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::{Formation, FormationStatus};
 
 use super::access::Operation;
-use super::reach::{Bookmark, Reach};
+use super::scope::{PageCursor, Scope};
 use super::store::Store;
-use super::vitals::{Nodes, Question};
+use super::vitals::{Nodes, MemberQuery};
 use super::{Call, Error, Page, Reply};
 
 /// Maximum age of a cached report. Longer than a poll that waits for an unreachable member.
@@ -78,12 +78,12 @@ impl Completeness {
     pub async fn list(
         &self,
         call: &Call,
-        reach: Reach,
+        reach: Scope,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<FormationCompleteness>>, Error> {
         reach.authorize(&call.caller, Operation::ReadFormation)?;
-        let (after, cache) = (Bookmark::read(after), self.cache.clone());
+        let (after, cache) = (PageCursor::read(after), self.cache.clone());
         // A local read, because a node without a quorum must still be able to report `unknown`.
         let snapshot = self.store.read_since(call.consistency.min_index).await?;
         let caller = call.caller.clone();
@@ -125,7 +125,7 @@ impl Completeness {
     /// Returns the leader's report, which is empty if the leader doesn't respond.
     async fn poll_leader(&self) -> Report {
         let survey =
-            self.nodes.query_all::<Vec<FormationCompleteness>>(Question::Completeness).await;
+            self.nodes.query_all::<Vec<FormationCompleteness>>(MemberQuery::Completeness).await;
         let leader = self.store.leader();
         let members = survey.into_iter().flat_map(|survey| survey.value);
         members

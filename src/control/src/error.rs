@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use peat_gateway_cluster::{MembershipError, ProposeError, ReadIndexError};
 use peat_gateway_keys::KeyError;
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::{ReadError, Refusal, RefusalKind};
+use peat_gateway_state::{ReadError, Rejection, RejectionKind};
 use thiserror::Error;
 
 /// The class of an error. A single table in the API maps each kind to a status code.
@@ -132,19 +132,19 @@ fn pointer_of(code: &str) -> Option<&'static str> {
     })
 }
 
-impl From<Refusal> for Error {
-    fn from(rejection: Refusal) -> Self {
+impl From<Rejection> for Error {
+    fn from(rejection: Rejection) -> Self {
         let kind = match rejection.kind {
-            RefusalKind::Invalid => Kind::Invalid,
-            RefusalKind::NotFound => Kind::NotFound,
-            RefusalKind::Conflict => Kind::Conflict,
-            RefusalKind::PreconditionFailed => Kind::PreconditionFailed,
-            RefusalKind::TooMany => Kind::TooMany,
+            RejectionKind::Invalid => Kind::Invalid,
+            RejectionKind::NotFound => Kind::NotFound,
+            RejectionKind::Conflict => Kind::Conflict,
+            RejectionKind::PreconditionFailed => Kind::PreconditionFailed,
+            RejectionKind::TooMany => Kind::TooMany,
             // Retrying doesn't help until an operator finishes the upgrade.
-            RefusalKind::Unavailable if rejection.code == code::VERSION_NOT_ENABLED => {
+            RejectionKind::Unavailable if rejection.code == code::VERSION_NOT_ENABLED => {
                 Kind::Conflict
             }
-            RefusalKind::Fenced | RefusalKind::Unavailable => Kind::Unavailable,
+            RejectionKind::Fenced | RejectionKind::Unavailable => Kind::Unavailable,
         };
         let pointer = pointer_of(&rejection.code).map(str::to_owned);
         Self { pointer, audited: true, ..Self::new(kind, rejection.code, rejection.detail) }

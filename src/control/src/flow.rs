@@ -14,7 +14,7 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{Reader, Space, keys, query};
 
 use super::access::{Operation, Resource};
-use super::reach::Reach;
+use super::scope::Scope;
 use super::store::Store;
 use super::{Call, Error, Page, Reply};
 
@@ -97,7 +97,7 @@ impl EventFlow {
     pub async fn list(
         &self,
         call: &Call,
-        reach: Reach,
+        reach: Scope,
         since: u64,
         after: Option<&str>,
         limit: usize,
@@ -143,7 +143,7 @@ impl EventFlow {
 
 fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
     let mut sinks_of: BTreeMap<OrgId, Vec<_>> = BTreeMap::new();
-    let (start, end) = keys::whole_space();
+    let (start, end) = keys::full_range();
     reader.scan(Space::Formation, &start, &end, false, &mut |key, _| {
         sinks_of.extend(keys::organization_id(key).map(|org| (org, Vec::new())));
         true

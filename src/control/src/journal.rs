@@ -2,7 +2,7 @@
 
 use peat_gateway_cluster::Changes;
 use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::query::{self, JournalledEvent};
+use peat_gateway_state::query::{self, JournaledEvent};
 use peat_gateway_state::record::{AuditAction, EventKind, Provenance};
 use serde::Serialize;
 use serde_json::Value;
@@ -147,7 +147,7 @@ pub struct Follower {
 
 /// The next message for a client that follows a journal.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Followed {
+pub enum FollowerEvent {
     /// Events up to this sequence number were trimmed before they could be read.
     Trimmed(u64),
     /// One or more events, in order.
@@ -161,7 +161,7 @@ impl Follower {
     ///
     /// # Errors
     /// The state can't be read, or the caller has lost permission. The follower can't be used afterward.
-    pub async fn next(&mut self) -> Result<Option<Followed>, Error> {
+    pub async fn next(&mut self) -> Result<Option<FollowerEvent>, Error> {
         loop {
             // Load the counter before the read, so that an event appended in between wakes the next wait.
             let seen = self.changes.borrow_and_update().journal;
@@ -175,11 +175,11 @@ impl Follower {
             drop(snapshot);
             if self.after < tail.trimmed {
                 self.after = tail.trimmed;
-                return Ok(Some(Followed::Trimmed(tail.trimmed)));
+                return Ok(Some(FollowerEvent::Trimmed(tail.trimmed)));
             }
             if let Some(last) = tail.events.last() {
                 self.after = last.sequence;
-                return Ok(Some(Followed::Events(tail.events)));
+                return Ok(Some(FollowerEvent::Events(tail.events)));
             }
             if self.changes.wait_for(|now| now.journal != seen).await.is_err() {
                 return Ok(None);
@@ -201,7 +201,7 @@ fn tail(snapshot: &Snapshot, org: &OrgId, after: u64, limit: usize) -> Result<Ta
 /// The stored event is corrupt.
 pub(super) fn to_event(
     org: &OrgId,
-    JournalledEvent { sequence, event }: JournalledEvent,
+    JournaledEvent { sequence, event }: JournaledEvent,
 ) -> Result<Event, Error> {
     Ok(Event {
         event_id: event.event_id.to_string(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_cluster::{MembershipChanged, MembershipOrder};
+use peat_gateway_cluster::{MembershipChanged, MembershipCommand};
 use peat_gateway_state::ids::NodeId;
 
 use super::access::{Operation, Resource, authorize};
@@ -31,15 +31,15 @@ impl Members {
     /// that the request is based on.
     ///
     /// # Errors
-    /// `precondition_failed` if the membership has changed, and the errors listed on [`MembershipOrder`].
+    /// `precondition_failed` if the membership has changed, and the errors listed on [`MembershipCommand`].
     pub async fn change(
         &self,
         call: &Call,
-        order: MembershipOrder,
+        order: MembershipCommand,
         expected: Option<u64>,
     ) -> Result<Reply<MembershipChanged>, Error> {
         authorize(&call.caller, Operation::ChangeMembers, Resource::Platform)?;
-        if let MembershipOrder::Add { peer_address, .. } = &order {
+        if let MembershipCommand::Add { peer_address, .. } = &order {
             check_address(peer_address, "/peer_address")?;
         }
         let changing = self.cluster.change_members(order, call.actor(), expected, CHANGE_TIMEOUT);

@@ -11,8 +11,8 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::backup::SnapshotError;
 use peat_gateway_cluster::{
-    Changes, Committed, Consistency, MembershipChanged, MembershipError, MembershipOrder,
-    MembershipView, NodeStatus, NodeVersions, ProposeError, RaiseError, Raised, ReadIndexError,
+    Changes, Committed, Consistency, MembershipChanged, MembershipError, MembershipCommand,
+    MembershipView, NodeStatus, NodeVersions, ProposeError, RaiseError, VersionRaised, ReadIndexError,
     Role, Upgrade,
 };
 use peat_gateway_state::apply::Overlay;
@@ -21,7 +21,7 @@ use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
 use peat_gateway_state::record::ClusterSettings;
 use peat_gateway_state::{
-    Actor, Command, EntryPosition, Envelope, Outcome, ReadError, Reader, Refusal, RefusalKind,
+    Actor, Command, EntryPosition, Envelope, Outcome, ReadError, Reader, Rejection, RejectionKind,
     Space, VERSION, apply, codec,
 };
 use tokio::sync::watch;
@@ -291,12 +291,12 @@ impl Cluster for Memory {
         _actor: Actor,
         _without: Vec<NodeId>,
         _timeout: Duration,
-    ) -> BoxFuture<'_, Result<Raised, RaiseError>> {
+    ) -> BoxFuture<'_, Result<VersionRaised, RaiseError>> {
         let raised = match self.has_no_leader.load(Ordering::Relaxed) {
             true => Err(RaiseError::Unavailable("no leader is known".to_owned())),
             false => {
                 let applied_index = self.state.lock().unwrap().index;
-                Ok(Raised { from: VERSION, to: VERSION, applied_index })
+                Ok(VersionRaised { from: VERSION, to: VERSION, applied_index })
             }
         };
         async move { raised }.boxed()
@@ -305,7 +305,7 @@ impl Cluster for Memory {
     /// Checks the precondition as a leader would, but doesn't change the membership.
     fn change_members(
         &self,
-        order: MembershipOrder,
+        order: MembershipCommand,
         _actor: Actor,
         expected: Option<u64>,
         _timeout: Duration,
@@ -313,18 +313,18 @@ impl Cluster for Memory {
         async move {
             let index = self.membership().index;
             if expected.is_some_and(|expected| expected != index) {
-                return Err(MembershipError::Refused(Refusal::new(
-                    RefusalKind::PreconditionFailed,
+                return Err(MembershipError::Refused(Rejection::new(
+                    RejectionKind::PreconditionFailed,
                     "precondition_failed",
                     "the membership has changed",
                 )));
             }
             let node = match order {
-                MembershipOrder::Add { .. } => NodeId(8),
-                MembershipOrder::Promote { node, .. } | MembershipOrder::Remove { node, .. } => {
+                MembershipCommand::Add { .. } => NodeId(8),
+                MembershipCommand::Promote { node, .. } | MembershipCommand::Remove { node, .. } => {
                     node
                 }
-                MembershipOrder::Transfer { to } => to.unwrap_or(NODE),
+                MembershipCommand::Transfer { to } => to.unwrap_or(NODE),
             };
             Ok(MembershipChanged { membership: index + 1, node, index: index + 1 })
         }

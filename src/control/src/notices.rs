@@ -9,7 +9,7 @@ pub struct Notices(Arc<Mutex<BTreeMap<&'static str, String>>>);
 
 impl Notices {
     /// Sets the problem with this name, or clears it for `None`. Returns `false` if nothing changed.
-    pub fn note(&self, name: &'static str, problem: Option<String>) -> bool {
+    pub fn set(&self, name: &'static str, problem: Option<String>) -> bool {
         let mut notices = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match problem {
             Some(problem) => notices.insert(name, problem.clone()) != Some(problem),

@@ -8,13 +8,13 @@ use peat_gateway_state::{Reader, Space, keys, query};
 
 use super::access::{Operation, Resource, authorize};
 use super::formation_ref::FormationRef;
-use super::reach::{Bookmark, Reach};
+use super::scope::{PageCursor, Scope};
 use super::store::Store;
 use super::{Call, Error, Page, Reply};
 
 /// A peer that the gateway has seen.
 #[derive(Debug)]
-pub struct MetPeer {
+pub struct KnownPeer {
     /// The leader's latest record of the peer.
     pub peer: Peer,
     /// Unix time in ms at which the peer connected. `None` if it is disconnected.
@@ -82,7 +82,7 @@ impl Presence {
         (org, app): (&str, &str),
         after: Option<String>,
         limit: usize,
-    ) -> Result<Reply<Page<MetPeer>>, Error> {
+    ) -> Result<Reply<Page<KnownPeer>>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
         let FormationRef { org, app } = FormationRef::parse(org, app)?;
@@ -99,7 +99,7 @@ impl Presence {
                     &keys::after(keys::formation_range(&org, &app), &last),
                     false,
                     &mut |_, peer: Peer| {
-                        found.push(MetPeer {
+                        found.push(KnownPeer {
                             connected_since: links.since(&peer),
                             peer,
                             node_id: None,
@@ -125,9 +125,9 @@ impl Presence {
     pub async fn list_devices(
         &self,
         call: &Call,
-        reach: Reach,
+        reach: Scope,
         filter: DeviceFilter,
-        after: Bookmark,
+        after: PageCursor,
         limit: usize,
     ) -> Result<Reply<Page<Device>>, Error> {
         reach.authorize(&call.caller, Operation::ReadCertificate)?;

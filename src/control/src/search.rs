@@ -14,7 +14,7 @@ use peat_gateway_state::{Reader, Space, keys, query};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::access::{Caller, Operation, Resource};
-use super::reach::Reach;
+use super::scope::Scope;
 use super::store::Store;
 use super::{Call, Error, Reply};
 
@@ -61,12 +61,12 @@ impl ResourceSearch {
                     );
                 }
                 search.organizations(&beginning(&[], search.text.as_bytes()))?;
-                for range in Reach::default().ranges(caller) {
+                for range in Scope::default().ranges(caller) {
                     search.organizations(&range)?;
                     search.sinks(&range)?;
                 }
                 for formation in
-                    Reach::default().formations(reader, caller, Operation::ReadFormation)?
+                    Scope::default().formations(reader, caller, Operation::ReadFormation)?
                 {
                     search.formation(&formation)?;
                 }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use peat_gateway_state::command::RefusalRecord;
+use peat_gateway_state::command::RejectionRecord;
 
 use super::access::{Operation, Resource, authorize};
 use super::cluster::SnapshotSource;
-use super::refusals::RejectionLog;
+use super::rejections::RejectionLog;
 use super::{Call, Cluster, Error, READ_TIMEOUT, Reply};
 
 /// The target that the audit log records for a snapshot.
@@ -50,7 +50,7 @@ impl Snapshots {
 /// Records in the cluster's audit log who exported the state. Reuses the command for rejected requests,
 /// because nodes of every version support it.
 pub(super) async fn audit_snapshot(rejections: &RejectionLog, call: &Call, target: &str) {
-    let taken = RefusalRecord {
+    let taken = RejectionRecord {
         org_id: None,
         actor: call.actor(),
         target: target.to_owned(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_cluster::{RaiseError, Raised};
+use peat_gateway_cluster::{RaiseError, VersionRaised};
 use peat_gateway_state::ids::NodeId;
 
 use super::access::{Operation, Resource, authorize};
@@ -28,7 +28,7 @@ impl Upgrades {
     ///
     /// # Errors
     /// `upgrade_held_back`, listing the members that don't support the version or don't respond.
-    pub async fn finish(&self, call: &Call, without: Vec<NodeId>) -> Result<Reply<Raised>, Error> {
+    pub async fn finish(&self, call: &Call, without: Vec<NodeId>) -> Result<Reply<VersionRaised>, Error> {
         authorize(&call.caller, Operation::FinishUpgrade, Resource::Platform)?;
         let raised = self.cluster.raise_version(call.actor(), without, RAISE_TIMEOUT).await;
         let value = raised.map_err(|error| {

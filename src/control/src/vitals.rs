@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use peat_gateway_api_types::Vitals;
-use peat_gateway_cluster::MemberAnswer;
+use peat_gateway_cluster::MemberResponse;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::access::{Operation, Resource, authorize};
-use super::refusals::RejectionLog;
+use super::rejections::RejectionLog;
 use super::snapshot::audit_snapshot;
 use super::store::Store;
 use super::{Call, Cluster, Error, Kind, Reply};
@@ -21,19 +21,19 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A query between members, encoded as JSON. Other builds read these queries and their responses, so new
 /// fields must be optional.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Question {
+pub enum MemberQuery {
     /// Returns [`Vitals`].
     Vitals,
     /// Returns a [`BackupStatus`], or null if the node doesn't save backups.
     Backups,
-    /// Triggers a snapshot, and returns the same as [`Question::Backups`].
+    /// Triggers a snapshot, and returns the same as [`AccessCheck::Backups`].
     BackUpNow,
     /// Returns the completeness of the formations that the node observes; none unless it is the leader.
     Completeness,
 }
 
 /// One response per member.
-pub type Survey<T> = Reply<Vec<MemberAnswer<T>>>;
+pub type Survey<T> = Reply<Vec<MemberResponse<T>>>;
 
 /// Queries every member for its vitals and backups.
 #[derive(Clone)]
@@ -53,7 +53,7 @@ impl Nodes {
     /// # Errors
     /// The caller isn't allowed to read the cluster status.
     pub async fn vitals(&self, call: &Call) -> Result<Survey<Vitals>, Error> {
-        self.survey(call, Operation::ReadCluster, Question::Vitals).await
+        self.survey(call, Operation::ReadCluster, MemberQuery::Vitals).await
     }
 
     /// Returns each member's backup status.
@@ -61,7 +61,7 @@ impl Nodes {
     /// # Errors
     /// The caller isn't allowed to read the cluster status.
     pub async fn backups(&self, call: &Call) -> Result<Survey<Option<BackupStatus>>, Error> {
-        self.survey(call, Operation::ReadCluster, Question::Backups).await
+        self.survey(call, Operation::ReadCluster, MemberQuery::Backups).await
     }
 
     /// Starts a backup immediately on every member that is configured to save backups.
@@ -69,7 +69,7 @@ impl Nodes {
     /// # Errors
     /// `backups_not_configured` if no responding member has a backup directory.
     pub async fn start_backup(&self, call: &Call) -> Result<Survey<Option<BackupStatus>>, Error> {
-        let reply = self.survey(call, Operation::SaveSnapshot, Question::BackUpNow).await?;
+        let reply = self.survey(call, Operation::SaveSnapshot, MemberQuery::BackUpNow).await?;
         if !reply.value.iter().any(|member| matches!(member.answer, Ok(Some(_)))) {
             let detail = "no responding node is configured to save backups: set PEAT_BACKUP_DIR, or download one with `peat-gateway snapshot save`";
             return Err(Error::new(Kind::Conflict, "backups_not_configured", detail));
@@ -83,7 +83,7 @@ impl Nodes {
         &self,
         call: &Call,
         operation: Operation,
-        query: Question,
+        query: MemberQuery,
     ) -> Result<Survey<T>, Error> {
         authorize(&call.caller, operation, Resource::Platform)?;
         self.query_all(query).await
@@ -92,7 +92,7 @@ impl Nodes {
     /// Queries all members and returns their responses, sorted by member name.
     pub(super) async fn query_all<T: DeserializeOwned>(
         &self,
-        query: Question,
+        query: MemberQuery,
     ) -> Result<Survey<T>, Error> {
         let query = serde_json::to_string(&query).map_err(Error::internal)?;
         let read = |text: String| {
@@ -101,8 +101,8 @@ impl Nodes {
         };
         let mut members = self.cluster.survey(&query, RESPONSE_TIMEOUT).await;
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let value = members.into_iter().map(|MemberAnswer { node_id, name, answer }| {
-            MemberAnswer { node_id, name, answer: answer.and_then(read) }
+        let value = members.into_iter().map(|MemberResponse { node_id, name, answer }| {
+            MemberResponse { node_id, name, answer: answer.and_then(read) }
         });
         Ok(Reply { value: value.collect(), index: self.store.applied_index() })
     }

@@ -17,7 +17,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use peat_gateway_cli::output;
 use peat_gateway_cli::runtime::{
-    TASKS_END_LIMIT, consensus_runtime, node_threads, on_all_cores, on_threads,
+    TASK_SHUTDOWN_TIMEOUT, consensus_runtime, node_threads, on_all_cores, on_threads,
 };
 use peat_gateway_cluster::StartError;
 use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
@@ -151,6 +151,6 @@ where
             failure
         })
     });
-    consensus.shutdown_timeout(TASKS_END_LIMIT);
+    consensus.shutdown_timeout(TASK_SHUTDOWN_TIMEOUT);
     ended?
 }

@@ -4,7 +4,7 @@
 //! therefore writes the cluster ID to the ConfigMap `<StatefulSet>-cluster`, and no cluster is bootstrapped
 //! while an ID is recorded there.
 
-use peat_gateway_cluster::{Founders, Handle};
+use peat_gateway_cluster::{InitialMembers, Handle};
 use serde_json::json;
 
 use super::client::CONFIG_MAP;
@@ -23,16 +23,16 @@ impl StatefulSet {
             return Ok(());
         }
         let founders = self.read_initial_members().await;
-        let unknown = |why| Founders::Nobody(format!("the Kubernetes API: {why}"));
+        let unknown = |why| InitialMembers::Nobody(format!("the Kubernetes API: {why}"));
         self.founders.send_replace(founders.clone().unwrap_or_else(unknown));
         founders.map(drop)
     }
 
-    async fn read_initial_members(&self) -> Result<Founders, String> {
+    async fn read_initial_members(&self) -> Result<InitialMembers, String> {
         let names = self.wanted_pods().await?.names();
         Ok(match self.recorded_cluster().await? {
-            None => Founders::Named(names),
-            Some(cluster) => Founders::Nobody(format!(
+            None => InitialMembers::Named(names),
+            Some(cluster) => InitialMembers::Nobody(format!(
                 "a member of cluster {cluster}, which this StatefulSet previously created. Bring its volumes back or \
                  restore a backup; to start over with no data, scale to 0, delete all volumes, and remove the key \
                  {KEY} from the ConfigMap {}",

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use peat_gateway_cluster::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipOrder};
+use peat_gateway_cluster::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipCommand};
 use peat_gateway_cluster::{Handle, NodeStatus};
 
 use super::pods::Pods;
@@ -71,7 +71,7 @@ impl StatefulSet {
     async fn change(
         &self,
         node: &Handle,
-        decide: impl FnOnce(&[NodeStatus], &Pods<'_>) -> Option<MembershipOrder>,
+        decide: impl FnOnce(&[NodeStatus], &Pods<'_>) -> Option<MembershipCommand>,
     ) -> Result<(), String> {
         // Read the replicas after the members, and make the change conditional on that membership. This way, a
         // newly added pod is never compared against a replica count from before its creation.
@@ -86,17 +86,17 @@ impl StatefulSet {
 }
 
 /// Finds a member whose pod has restarted with a different volume.
-fn replacement(members: &[NodeStatus]) -> Option<MembershipOrder> {
+fn replacement(members: &[NodeStatus]) -> Option<MembershipCommand> {
     members.iter().filter(|lost| !lost.reachable).find_map(|lost| {
         let successor = members.iter().find(|member| {
             member.reachable && member.name == lost.name && member.peer_address == lost.peer_address
         })?;
         if successor.voter || !lost.voter {
-            return Some(MembershipOrder::Remove { node: lost.node_id, forced: None });
+            return Some(MembershipCommand::Remove { node: lost.node_id, forced: None });
         }
         let caught_up = successor.applied_index > 0 && successor.lag? < CAUGHT_UP_ENTRIES_MAX;
         let replaces = Some(lost.node_id);
-        caught_up.then_some(MembershipOrder::Promote { node: successor.node_id, replaces })
+        caught_up.then_some(MembershipCommand::Promote { node: successor.node_id, replaces })
     })
 }
 
@@ -105,11 +105,11 @@ fn removal(
     member: &NodeStatus,
     members: &[NodeStatus],
     pods: &Pods<'_>,
-) -> Option<MembershipOrder> {
+) -> Option<MembershipCommand> {
     let wanted = pods.names();
     let sound =
         |stays: &&NodeStatus| stays.voter && stays.reachable && wanted.contains(&stays.name);
     let has_majority = 2 * members.iter().filter(sound).count() > wanted.len();
     (pods.is_scaled_down(&member.name) && has_majority)
-        .then_some(MembershipOrder::Remove { node: member.node_id, forced: None })
+        .then_some(MembershipCommand::Remove { node: member.node_id, forced: None })
 }

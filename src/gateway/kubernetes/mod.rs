@@ -19,7 +19,7 @@ mod pods;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_cluster::{Founders, Handle, Leadership};
+use peat_gateway_cluster::{InitialMembers, Handle, Leadership};
 use peat_gateway_config as config;
 use peat_gateway_control::notices::Notices;
 use prometheus::{IntGaugeVec, Opts, Registry};
@@ -37,7 +37,7 @@ pub(crate) struct StatefulSet {
     name: String,
     /// This pod's name, which is also this node's member name.
     pod: String,
-    founders: watch::Sender<Founders>,
+    founders: watch::Sender<InitialMembers>,
 }
 
 impl StatefulSet {
@@ -58,12 +58,12 @@ impl StatefulSet {
             ));
         }
         let client = Client::new(url, &cluster.kubernetes_account_dir)?;
-        let pending = Founders::Nobody("the first response from the Kubernetes API".to_owned());
+        let pending = InitialMembers::Nobody("the first response from the Kubernetes API".to_owned());
         Ok(Some(Arc::new(Self { client, name, pod, founders: watch::Sender::new(pending) })))
     }
 
     /// Watches which nodes may bootstrap a new cluster.
-    pub(crate) fn founders(&self) -> watch::Receiver<Founders> {
+    pub(crate) fn founders(&self) -> watch::Receiver<InitialMembers> {
         self.founders.subscribe()
     }
 
@@ -107,7 +107,7 @@ impl Reconciler<'_> {
         loop {
             let problem = once().await.err();
             self.failing.with_label_values(&[duty]).set(problem.is_some().into());
-            if self.notices.note(duty, problem.clone())
+            if self.notices.set(duty, problem.clone())
                 && let Some(problem) = problem
             {
                 tracing::warn!(duty, "{problem}");
@@ -124,5 +124,5 @@ impl Reconciler<'_> {
 /// the API server, but must leave Kubernetes updates to its successor.
 fn leads(node: &Handle) -> bool {
     let leadership = *node.leadership().borrow();
-    matches!(leadership, Leadership::Leader { .. }) && node.ready().is_ok()
+    matches!(leadership, Leadership::Leader { .. }) && node.check_readiness().is_ok()
 }

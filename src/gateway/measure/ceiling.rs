@@ -7,7 +7,7 @@ use std::time::Instant;
 use futures_util::future::try_join_all;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{
-    Delivery, Failure, NodeSettings, OpenContext, SinkType, fresh_signing_secret,
+    Delivery, Failure, NodeSettings, OpenContext, SinkType, generate_signing_secret,
 };
 use peat_gateway_cdc::test_event;
 use peat_gateway_state::ids::{AppId, DocumentKey};
@@ -51,21 +51,21 @@ impl Ceiling {
     pub async fn measure(&self, sink_type: Value, directory: &Path) -> Result<f64, Error> {
         let mut settings: SinkType = serde_json::from_value(sink_type)?;
         let mut credentials = Some(SinkCredentials {
-            signing_secrets: vec![fresh_signing_secret()?],
+            signing_secrets: vec![generate_signing_secret()?],
             ..SinkCredentials::default()
         });
-        settings.kind_mut().tidy(&mut credentials);
+        settings.kind_mut().normalize(&mut credentials);
         let node = NodeSettings {
             file_sink_root: directory.join("sinks"),
             webhook_allow_private: true,
             ..NodeSettings::default()
         };
-        let destination = settings.open(&OpenContext::for_trial(
+        let destination = settings.open(&OpenContext::standalone(
             &producer(0),
             &credentials.unwrap_or_default(),
             &node,
         ))?;
-        let shape = destination.shape();
+        let shape = destination.limits();
         // As in a worker, the first attempt runs alone and establishes the connection.
         let (first, rest) = self.events.split_at(1);
         destination.deliver(first).await?;

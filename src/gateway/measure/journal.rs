@@ -40,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A request for the leader to generate load.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Order {
+pub struct LoadRequest {
     /// Identifies the request, so that it runs only once.
     pub number: u64,
     /// Number of producer organizations, named `producer-0` and so on.
@@ -55,7 +55,7 @@ pub struct Order {
 
 /// The measurements from a completed load request.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Done {
+pub struct LoadResult {
     /// The number of the request.
     pub number: u64,
     /// Latency of each change in µs, in the order in which they were appended.
@@ -66,16 +66,16 @@ pub struct Done {
     pub failure: Option<String>,
 }
 
-impl Order {
+impl LoadRequest {
     /// Writes the request to the directory that the nodes watch.
     ///
     /// # Errors
     /// The file can't be written.
-    pub fn place(&self, directory: &Path) -> std::io::Result<()> {
+    pub fn submit(&self, directory: &Path) -> std::io::Result<()> {
         put(&directory.join(REQUEST_FILE), self)
     }
 
-    /// Returns the file to which the leader writes its [`Done`], as JSON.
+    /// Returns the file to which the leader writes its [`LoadResult`], as JSON.
     pub fn result_file(&self, directory: &Path) -> PathBuf {
         directory.join(format!("result-{}.json", self.number))
     }
@@ -92,7 +92,7 @@ fn put(path: &Path, value: &impl Serialize) -> std::io::Result<()> {
 pub(crate) async fn drive(work: LeaderWork, directory: PathBuf) {
     while !work.shutdown.is_cancelled() {
         let order = std::fs::read(directory.join(REQUEST_FILE)).ok();
-        let order: Option<Order> = order.and_then(|text| serde_json::from_slice(&text).ok());
+        let order: Option<LoadRequest> = order.and_then(|text| serde_json::from_slice(&text).ok());
         if let Some(order) = order
             && !order.result_file(&directory).exists()
         {
@@ -114,11 +114,11 @@ pub(crate) async fn drive(work: LeaderWork, directory: PathBuf) {
 ///
 /// # Errors
 /// The outcome of a batch is unknown, or this node is no longer the leader.
-async fn execute(work: &LeaderWork, order: &Order) -> Result<Done, ProposeError> {
+async fn execute(work: &LeaderWork, order: &LoadRequest) -> Result<LoadResult, ProposeError> {
     if let Some(changes) = order.changes {
         let failure =
             changes.journal(work, order.number).await.err().map(|error| error.to_string());
-        return Ok(Done { number: order.number, latencies_us: Vec::new(), seconds: 0.0, failure });
+        return Ok(LoadResult { number: order.number, latencies_us: Vec::new(), seconds: 0.0, failure });
     }
     let start = Instant::now() + WARM_UP;
     let end = start + Duration::from_millis(order.duration_ms);
@@ -146,7 +146,7 @@ async fn execute(work: &LeaderWork, order: &Order) -> Result<Done, ProposeError>
         .map(|latency| u32::try_from(latency.as_micros()).unwrap_or(u32::MAX))
         .collect();
     let seconds = end.duration_since(start).as_secs_f64();
-    Ok(Done { number: order.number, latencies_us, seconds, failure })
+    Ok(LoadResult { number: order.number, latencies_us, seconds, failure })
 }
 
 /// Why a producer stopped early.
@@ -161,7 +161,7 @@ enum ProducerError {
 struct Producer {
     work: LeaderWork,
     org: OrgId,
-    order: Order,
+    order: LoadRequest,
     /// The newest change of each document.
     heads: Vec<Option<Hash32>>,
     made: u64,
@@ -170,7 +170,7 @@ struct Producer {
 }
 
 impl Producer {
-    fn new(work: LeaderWork, number: usize, order: &Order) -> Self {
+    fn new(work: LeaderWork, number: usize, order: &LoadRequest) -> Self {
         let mut noise = vec![0; CHANGE_BYTES];
         // Without randomness, a second run would produce the same changes, which the journal already has.
         getrandom::fill(&mut noise).expect("the kernel RNG is available once programs run");

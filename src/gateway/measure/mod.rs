@@ -12,7 +12,7 @@ mod names;
 pub use ceiling::Ceiling;
 pub use changes::Changes;
 pub(crate) use journal::drive as drive_journal;
-pub use journal::{CHANGE_BYTES, Done, Order};
+pub use journal::{CHANGE_BYTES, LoadResult, LoadRequest};
 pub use names::{FORMATION, producer};
 
 /// Why a measurement failed. Callers only print the reason.

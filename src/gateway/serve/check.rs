@@ -1,7 +1,7 @@
 //! Validates the files that the configuration refers to, for `config check`.
 
 use peat_gateway_cluster::causes::chain;
-use peat_gateway_cluster::check_peer_tls;
+use peat_gateway_cluster::validate_peer_tls;
 use peat_gateway_config::{Config, Problems};
 
 use super::{ServeError, http, keyring, peer_tls};
@@ -14,7 +14,7 @@ use crate::kubernetes::StatefulSet;
 pub fn check(config: &Config) -> Result<(), Problems> {
     let peers = peer_tls(config).map_or(Ok(()), |files| {
         let own_address = config.cluster.peer_address.as_deref().unwrap_or_default();
-        check_peer_tls(&files, own_address)
+        validate_peer_tls(&files, own_address)
     });
     let problems: Vec<String> = [
         http::certificate(config).map(drop).map_err(|error: ServeError| chain(&error)),

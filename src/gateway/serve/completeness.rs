@@ -37,7 +37,7 @@ pub(super) async fn watch(service: Service, registry: Registry, notices: Notices
     );
     let mut last_known = Instant::now();
     loop {
-        match service.refresh_completeness().await {
+        match service.completeness.refresh().await {
             Ok(all) => {
                 let labels = |one: &FormationCompleteness, last: &str| {
                     [one.org_id.clone(), one.app_id.clone(), last.to_owned()]
@@ -54,7 +54,7 @@ pub(super) async fn watch(service: Service, registry: Registry, notices: Notices
                 if count(&all, CompletenessStatus::Unknown) == 0 {
                     last_known = Instant::now();
                 }
-                notices.note("completeness", problem(&all, last_known.elapsed() >= UNKNOWN_GRACE));
+                notices.set("completeness", problem(&all, last_known.elapsed() >= UNKNOWN_GRACE));
             }
             Err(error) => tracing::debug!(%error, "failed to read active formations; retrying"),
         }

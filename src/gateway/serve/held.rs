@@ -21,19 +21,19 @@ pub(super) async fn released(
         let is_held = query::origin(&handle.local_view())
             .map_or(true, |origin| origin.is_some_and(|origin| origin.is_held == Some(true)));
         if !is_held {
-            notices.note(NOTICE, None);
+            notices.set(NOTICE, None);
             return true;
         }
         let held = "this cluster was restored from a backup: delivery and mesh observation are paused until \
                     `peat-gateway cluster release`; `peat-gateway cluster status` lists what to check first";
-        if notices.note(NOTICE, Some(held.to_owned())) {
+        if notices.set(NOTICE, Some(held.to_owned())) {
             tracing::warn!("{held}");
         }
         let changed = changes.wait_for(|now| now.settings != settings);
         match shutdown.run_until_cancelled(changed).await {
             Some(Ok(_)) => {}
             _ => {
-                notices.note(NOTICE, None);
+                notices.set(NOTICE, None);
                 return false;
             }
         }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::{Handle, ProposeError};
 use peat_gateway_control::notices::Notices;
-use peat_gateway_keys::check::{self, KEY_CHECK_TEXT, Lacking, key_check_binding};
+use peat_gateway_keys::check::{self, KEY_CHECK_TEXT, MissingKeys, key_check_binding};
 use peat_gateway_keys::{KeyError, Keyring};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{FIRST_VERSION, Fence, InitializeCluster};
@@ -83,7 +83,7 @@ pub(super) async fn initialize(
 async fn first_version(handle: &Handle) -> u16 {
     let started = Instant::now();
     loop {
-        match handle.common_version(VERSIONS_TIMEOUT).await {
+        match handle.max_common_version(VERSIONS_TIMEOUT).await {
             Ok(version) => return version,
             Err(reason) if started.elapsed() >= VERSIONS_TIMEOUT => {
                 warn!(%reason, "initializing the cluster at version {FIRST_VERSION}");
@@ -122,10 +122,10 @@ pub(super) async fn check_key_at_start(
 /// # Errors
 /// A rewrap is in progress, and this node lacks the old key that some secrets are still encrypted with.
 fn check_secrets(handle: &Handle, keyring: &Keyring) -> Result<Option<String>, LeadershipError> {
-    match check::lacking(&handle.local_view(), keyring) {
+    match check::missing_keys(&handle.local_view(), keyring) {
         Ok(None) => Ok(None),
         Ok(Some(lacking)) if lacking.is_moving => Err(LeadershipError::WrongKey(lacking.first)),
-        Ok(Some(Lacking { first, secrets, .. })) => Ok(Some(format!(
+        Ok(Some(MissingKeys { first, secrets, .. })) => Ok(Some(format!(
             "{secrets} secrets can't be decrypted: {first}; configure that key on this node too"
         ))),
         Err(error) => Err(LeadershipError::Failed(error.to_string())),
@@ -185,7 +185,7 @@ pub(super) fn watch_key_check(
                             "secrets are encrypted with the cluster's key"
                         );
                         match check_secrets(&handle, &keyring) {
-                            Ok(problem) => drop(notices.note("keys", problem)),
+                            Ok(problem) => drop(notices.set("keys", problem)),
                             Err(error) => return error,
                         }
                         checked = Some(settings.key_check);

@@ -364,7 +364,7 @@ fn observer(
         .map_err(|error| ServeError::Failed(error.to_string()))?;
     Ok(observer::Observer {
         node_name: config.mesh.node_name.clone(),
-        troubles: observer::Troubles::new(notices, metrics.nodes_refused.clone()),
+        troubles: observer::PeerErrors::new(notices, metrics.nodes_refused.clone()),
         metrics,
         peers: observer::Peers::default(),
         ports: observer::Ports::default(),

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_api::{ApiSettings, ServerCertificate, Ui};
-use peat_gateway_cluster::{Handle, Respondent};
+use peat_gateway_cluster::{Handle, PeerQueryHandler};
 use peat_gateway_control::backup::{BackupControl, Backups};
-use peat_gateway_control::vitals::{Question, Vitals};
+use peat_gateway_control::vitals::{MemberQuery, Vitals};
 use peat_gateway_observer::{Gaps, Observer, Peers};
 
 struct LocalQueryHandler {
@@ -25,8 +25,8 @@ pub(super) fn start(
     api: &ApiSettings,
     backups: &Backups,
     observer: &Observer,
-) -> Arc<dyn Respondent> {
-    let handler: Arc<dyn Respondent> = Arc::new(LocalQueryHandler {
+) -> Arc<dyn PeerQueryHandler> {
+    let handler: Arc<dyn PeerQueryHandler> = Arc::new(LocalQueryHandler {
         handle: handle.clone(),
         started: Instant::now(),
         certificate: api.certificate.clone(),
@@ -35,19 +35,19 @@ pub(super) fn start(
         gaps: observer.metrics.gaps.clone(),
         peers: observer.peers.clone(),
     });
-    handle.respond_with(&handler);
+    handle.set_query_handler(&handler);
     handler
 }
 
-impl Respondent for LocalQueryHandler {
+impl PeerQueryHandler for LocalQueryHandler {
     fn answer(&self, query: &str) -> Option<String> {
         match serde_json::from_str(query).ok()? {
-            Question::Vitals => return serde_json::to_string(&self.vitals()).ok(),
-            Question::Completeness => {
+            MemberQuery::Vitals => return serde_json::to_string(&self.vitals()).ok(),
+            MemberQuery::Completeness => {
                 return serde_json::to_string(&self.gaps.report(&self.peers)).ok();
             }
-            Question::BackUpNow => self.backups.iter().for_each(|backups| backups.order()),
-            Question::Backups => {}
+            MemberQuery::BackUpNow => self.backups.iter().for_each(|backups| backups.request()),
+            MemberQuery::Backups => {}
         }
         let backups = self.backups.as_ref().zip(self.handle.cluster_id());
         let status =

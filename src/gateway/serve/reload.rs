@@ -209,7 +209,7 @@ impl Reload {
     fn note(&self, what: &'static str, found: Result<bool, String>, bad_before: bool) {
         match found {
             Ok(changed) => {
-                if self.problems.note(what, None) && !changed {
+                if self.problems.set(what, None) && !changed {
                     info!(what, "the file was reverted to the version in use");
                 }
                 self.invalid.with_label_values(&[what]).set(0);
@@ -221,7 +221,7 @@ impl Reload {
             Err(reason) if bad_before => {
                 self.invalid.with_label_values(&[what]).set(1);
                 let problem = format!("{reason}; keeping the previous version. Fix the file");
-                if self.problems.note(what, Some(problem)) {
+                if self.problems.set(what, Some(problem)) {
                     error!(what, reason, "failed to reload file; keeping the previous version");
                     self.reloads.with_label_values(&[what, "refused"]).inc();
                 }

@@ -41,7 +41,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
         &["org", "sink"],
     );
     let labels = |(sink, cursor, _): &SinkSample| {
-        [sink.org_id.as_str(), sink.sink_id.as_str(), SinkState::of(sink, cursor).word()]
+        [sink.org_id.as_str(), sink.sink_id.as_str(), SinkState::of(sink, cursor).as_str()]
             .map(str::to_owned)
     };
     let mut shown = BTreeSet::new();
@@ -65,7 +65,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
                 }
                 let states =
                     sinks.iter().map(|(sink, cursor, _)| (SinkState::of(sink, cursor), cursor));
-                notices.note("sinks", problem(states, unix_ms()));
+                notices.set("sinks", problem(states, unix_ms()));
             }
             Ok(Err(error)) => tracing::warn!(%error, "failed to read sink states"),
             // The runtime is shutting down.
@@ -112,13 +112,13 @@ fn problem<'c>(
 
 #[cfg(test)]
 mod tests {
-    use peat_gateway_state::record::Trouble;
+    use peat_gateway_state::record::DeliveryFailure;
 
     use super::*;
 
     #[test]
     fn failing_sink_is_reported_long_before_it_is_disabled() {
-        let trouble = Trouble { since: 1, status: None, reason: "down".into(), next_try_at: 2 };
+        let trouble = DeliveryFailure { since: 1, status: None, reason: "down".into(), next_try_at: 2 };
         let cursor = Cursor { trouble: Some(trouble), ..Cursor::default() };
         let at = |now_ms| {
             problem(

@@ -65,7 +65,7 @@ pub(super) async fn end(
     if transfer_leadership {
         // Transfer leadership before HTTP drains, so that in-flight requests are retried on the new leader
         // while this node is still serving.
-        node.hand_on_leadership().await;
+        node.transfer_leadership().await;
     }
     running.http_shutdown.cancel();
     drain(running.http).await;

@@ -3,7 +3,7 @@
 use reqwest::Url;
 
 use crate::oidc::{Settings, parse_secure_url};
-use crate::rules::{Condition, Written};
+use crate::rules::{Condition, RuleCondition};
 
 /// Replaced by [`parse_secure_url`].
 pub fn check_url(text: &str) -> Result<Url, String> {
@@ -18,8 +18,8 @@ impl Settings {
     }
 }
 
-impl Written {
-    /// Replaced by [`Written::compile`].
+impl RuleCondition {
+    /// Replaced by [`RuleCondition::compile`].
     #[doc(hidden)]
     pub fn checked(&self) -> Result<Condition, String> {
         self.compile().map_err(|error| error.to_string())

@@ -45,7 +45,7 @@ fn default_interval_s() -> u64 {
 
 /// The result of one poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Polled<T> {
+pub enum PollResult<T> {
     /// The user has not decided yet.
     Pending,
     /// Like `Pending`, but the device must add five seconds to its polling interval.
@@ -54,13 +54,13 @@ pub enum Polled<T> {
     Done(T),
 }
 
-impl<T> Polled<T> {
+impl<T> PollResult<T> {
     /// Maps the value of `Done`, and keeps the other variants.
-    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Polled<U> {
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> PollResult<U> {
         match self {
-            Self::Pending => Polled::Pending,
-            Self::SlowDown => Polled::SlowDown,
-            Self::Done(value) => Polled::Done(convert(value)),
+            Self::Pending => PollResult::Pending,
+            Self::SlowDown => PollResult::SlowDown,
+            Self::Done(value) => PollResult::Done(convert(value)),
         }
     }
 }

@@ -15,12 +15,12 @@ pub struct Finding {
 
 impl Finding {
     /// Reports a passed check.
-    pub fn good(text: impl Into<String>) -> Self {
+    pub fn passed(text: impl Into<String>) -> Self {
         Self { ok: true, text: text.into() }
     }
 
     /// Reports a failed check.
-    pub fn bad(text: impl Into<String>) -> Self {
+    pub fn failed(text: impl Into<String>) -> Self {
         Self { ok: false, text: text.into() }
     }
 }

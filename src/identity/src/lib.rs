@@ -15,7 +15,7 @@ pub mod rules;
 pub mod saml;
 mod verified;
 
-pub use device_code::{DeviceCode, Polled};
+pub use device_code::{DeviceCode, PollResult};
 pub use error::Error;
 pub use fetch::{Fetcher, Guard};
 pub use finding::Finding;

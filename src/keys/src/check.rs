@@ -17,7 +17,7 @@ pub fn key_check_binding(seal_domain: [u8; 16]) -> Binding<'static> {
 
 /// A summary of the secrets that are encrypted with keys that a node doesn't have.
 #[derive(Debug)]
-pub struct Lacking {
+pub struct MissingKeys {
     /// The error for the first such secret.
     pub first: KeyError,
     /// The number of secrets that this node can't decrypt.
@@ -31,7 +31,7 @@ pub struct Lacking {
 ///
 /// # Errors
 /// The state can't be read.
-pub fn lacking(reader: &dyn Reader, keyring: &Keyring) -> Result<Option<Lacking>, ReadError> {
+pub fn missing_keys(reader: &dyn Reader, keyring: &Keyring) -> Result<Option<MissingKeys>, ReadError> {
     let have = keyring.key_names();
     let (mut first, mut secrets) = (None, 0);
     query::scan_sealed(reader, &[], &mut |row| {
@@ -51,7 +51,7 @@ pub fn lacking(reader: &dyn Reader, keyring: &Keyring) -> Result<Option<Lacking>
     })?;
     let rewrap = query::key_rewrap(reader)?;
     let is_moving = rewrap.is_some_and(|rewrap| rewrap.finished_at.is_none());
-    Ok(first.map(|first| Lacking { first, secrets, is_moving }))
+    Ok(first.map(|first| MissingKeys { first, secrets, is_moving }))
 }
 
 /// Activates the key that encrypted the key check, and verifies the check.

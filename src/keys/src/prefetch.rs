@@ -35,7 +35,7 @@ struct PrefetchItem {
 
 /// Keeps logins and data keys fresh until dropped; does nothing on a node with only local keys.
 pub async fn run(handle: Handle, keyring: Keyring) {
-    if !keyring.asks_others() {
+    if !keyring.has_remote_provider() {
         return std::future::pending().await;
     }
     let mut changes = handle.changes();

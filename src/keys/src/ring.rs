@@ -136,13 +136,13 @@ impl Keyring {
     }
 
     /// Whether any key has a remote provider.
-    pub fn asks_others(&self) -> bool {
+    pub fn has_remote_provider(&self) -> bool {
         self.0.keys.iter().any(|key| key.guard.is_some())
     }
 
     /// Registers the metrics of key providers, if any provider is remote.
     pub fn register(&self, registry: &Registry) {
-        if self.asks_others() {
+        if self.has_remote_provider() {
             self.0.metrics.register(registry);
         }
     }
@@ -309,7 +309,7 @@ impl Keyring {
     /// [`Keyring::open`] never falls back to this format.
     ///
     /// # Errors
-    /// `Refused` for anything other than a version 1 envelope encrypted with one of this keyring's keys.
+    /// `RejectedEvent` for anything other than a version 1 envelope encrypted with one of this keyring's keys.
     /// `Unavailable` if its provider is unreachable.
     pub async fn open_v1(
         &self,

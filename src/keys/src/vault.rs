@@ -95,7 +95,7 @@ async fn read(path: &PathBuf) -> Result<ZeroizedString, ProviderError> {
     };
     let bytes = tokio::fs::read(path).await.map(Zeroizing::new);
     let text = bytes.and_then(|bytes| decode(&bytes)).map(Zeroizing::new);
-    let secret = Secret::saved(&text.map_err(|error| unusable(error.to_string()))?);
+    let secret = Secret::parse(&text.map_err(|error| unusable(error.to_string()))?);
     let secret = secret.map_err(|why| unusable(format!("the secret is {why}")))?;
     Ok(ZeroizedString(Zeroizing::new(secret.expose().to_owned())))
 }

@@ -36,7 +36,7 @@ impl LeaderWork {
     }
 
     /// Reads this node's applied state on a blocking thread.
-    pub async fn look<T: Send + 'static>(
+    pub async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&dyn Reader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, ReadError> {

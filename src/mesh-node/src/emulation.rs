@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use peat_gateway_cli::{Exit, Failure};
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::node::History;
-use peat_gateway_mesh::node::habits::{Habits, PeatMesh, PeatProtocol};
+use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh, PeatProtocol};
 
 /// Arguments that control how the node behaves toward its peers.
 #[derive(Args, Debug)]
@@ -68,7 +68,7 @@ impl EmulationOptions {
     ///
     /// # Errors
     /// An option doesn't apply to the selected implementation.
-    pub(super) fn habits(&self) -> Result<Habits, Failure> {
+    pub(super) fn habits(&self) -> Result<PeerProfile, Failure> {
         let dialect = match self.dialect {
             None | Some(DialectOption::Versioned) => Dialect::Versioned,
             Some(DialectOption::Unversioned) => Dialect::Unversioned,
@@ -78,14 +78,14 @@ impl EmulationOptions {
         let failures_max = self.failures.unwrap_or(published.failures_max);
         match self.like {
             Like::PeatMesh => {
-                Ok(Habits::PeatMesh(PeatMesh { dialect, pushes: true, failures_max, ..published }))
+                Ok(PeerProfile::PeatMesh(PeatMesh { dialect, pushes: true, failures_max, ..published }))
             }
             _ if self.dialect.is_some() || self.failures.is_some() => {
                 let alone = "--dialect and --failures require --like peat-mesh-0.6";
                 Err(Failure::new(Exit::Usage, alone))
             }
-            Like::Gentle => Ok(Habits::Gentle),
-            Like::PeatProtocol => Ok(Habits::PeatProtocol(PeatProtocol::default())),
+            Like::Gentle => Ok(PeerProfile::Gentle),
+            Like::PeatProtocol => Ok(PeerProfile::PeatProtocol(PeatProtocol::default())),
         }
     }
 }
@@ -102,20 +102,20 @@ mod tests {
         imitation: EmulationOptions,
     }
 
-    fn habits(line: &str) -> Result<Habits, Failure> {
+    fn habits(line: &str) -> Result<PeerProfile, Failure> {
         let line = Line::try_parse_from(format!("node {line}").split_whitespace());
         line.unwrap_or_else(|error| panic!("{error}")).imitation.habits()
     }
 
     #[test]
     fn like_option_selects_the_peer_profile_and_defaults_to_gentle() {
-        assert_eq!(habits("").unwrap(), Habits::Gentle);
-        assert_eq!(habits("--like gentle").unwrap(), Habits::Gentle);
-        let device = Habits::PeatProtocol(PeatProtocol::default());
+        assert_eq!(habits("").unwrap(), PeerProfile::Gentle);
+        assert_eq!(habits("--like gentle").unwrap(), PeerProfile::Gentle);
+        let device = PeerProfile::PeatProtocol(PeatProtocol::default());
         assert_eq!(habits("--like peat-protocol").unwrap(), device);
         let keyless = PeatMesh { dialect: Dialect::Keyless, pushes: true, ..PeatMesh::default() };
         let line = "--like peat-mesh-0.6 --dialect keyless";
-        assert_eq!(habits(line).unwrap(), Habits::PeatMesh(keyless));
+        assert_eq!(habits(line).unwrap(), PeerProfile::PeatMesh(keyless));
         for line in
             ["--dialect versioned", "--failures 9", "--like peat-protocol --dialect keyless"]
         {

@@ -422,7 +422,7 @@ mod tests {
         let gateway = endpoint_secret(secret.as_slice(), "gateway");
         let gateway = MeshEndpoint::bind(gateway, (loopback, 0).into()).await.unwrap();
         let key = FormationKey::from_secret("field", &secret).unwrap();
-        let mut admitting = gateway.acceptor(key).admitting(Arc::new(Authority(genesis())));
+        let mut admitting = gateway.acceptor(key).with_enrollment(Arc::new(Authority(genesis())));
         let serving = tokio::spawn(async move { while admitting.accept().await.is_some() {} });
 
         let root = tempfile::tempdir().unwrap();

@@ -41,7 +41,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a decision. After it, the device is told to retry.
 pub const DECISION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a device to read its response and close the connection.
-pub const FAREWELL_TIMEOUT: Duration = Duration::from_secs(10);
+pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a device waits for its response.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Maximum number of bytes of an oversized request that are read and discarded. Most devices read the
@@ -118,7 +118,7 @@ async fn serve(
         Ok(())
     };
     // It isn't an error if the device doesn't close the connection in time.
-    timeout(FAREWELL_TIMEOUT, responding).await.unwrap_or(Ok(()))
+    timeout(CLOSE_TIMEOUT, responding).await.unwrap_or(Ok(()))
 }
 
 /// Returns the response to a message, whether or not it is valid.

@@ -32,7 +32,7 @@ use crate::handshake_slots::HandshakeSlots;
 pub use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 use crate::link::{Link, remote_address};
 pub use crate::link_error::{
-    CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, GREETING_TIMEOUT, LinkError,
+    CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, AUTHENTICATION_TIMEOUT, LinkError,
 };
 
 /// The application protocol of sync connections.
@@ -47,7 +47,7 @@ pub const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(200);
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// An incoming peer that sends nothing for this long is assumed to be waiting for this side to send first
 /// ([`LinkError::Mute`]).
-pub const FIRST_WORD_TIMEOUT: Duration = Duration::from_secs(10);
+pub const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of streams that a peer may have open. Further streams wait.
 pub const PEER_STREAMS_MAX: u32 = 128;
 /// Maximum number of unidirectional streams that a peer may have open. They carry heartbeats, which are
@@ -59,7 +59,7 @@ const PEER_UNI_STREAMS_MAX: u32 = 8;
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// The receive window of an unauthenticated connection. Small, so that outsiders can't exhaust memory.
-pub const STRANGER_WINDOW_BYTES: u32 = 128 << 10;
+pub const UNAUTHENTICATED_WINDOW_BYTES: u32 = 128 << 10;
 
 const AUTH_FAILED_REASON: &[u8] = b"formation auth failed";
 const CERTIFICATE_REQUIRED_REASON: &[u8] = b"certificate required";
@@ -103,7 +103,7 @@ impl MeshEndpoint {
             .max_concurrent_bidi_streams(PEER_STREAMS_MAX.into())
             .max_concurrent_uni_streams(PEER_UNI_STREAMS_MAX.into())
             .stream_receive_window(STREAM_WINDOW_BYTES.into())
-            .receive_window(STRANGER_WINDOW_BYTES.into())
+            .receive_window(UNAUTHENTICATED_WINDOW_BYTES.into())
             .send_window(u64::from(CONNECTION_WINDOW_BYTES))
             .build();
         Self::bind_with(secret, bind, transport).await
@@ -263,7 +263,7 @@ enum HandshakeOutcome {
 impl Acceptor {
     /// Also accepts enrollment requests, which `enroll` decides.
     #[must_use]
-    pub fn admitting(mut self, enroll: Arc<dyn Enroll>) -> Self {
+    pub fn with_enrollment(mut self, enroll: Arc<dyn Enroll>) -> Self {
         self.endpoint.set_alpns(vec![SYNC_ALPN.to_vec(), ENROLL_ALPN.to_vec()]);
         self.enroll = Some(enroll);
         self
@@ -273,7 +273,7 @@ impl Acceptor {
     /// certificates on the connection, so the bundle must already contain them. Enrolling devices don't need
     /// a certificate.
     #[must_use]
-    pub fn demanding(mut self, certified: Arc<CertificateBundle>) -> Self {
+    pub fn require_certificates(mut self, certified: Arc<CertificateBundle>) -> Self {
         self.certified = Some(certified);
         self
     }
@@ -317,7 +317,7 @@ impl Acceptor {
                     let Some((incoming, address)) = self.slots.admit(incoming?) else { continue };
                     let outcome = authenticate(incoming, self.key.clone(), self.certified.clone());
                     let handshake = self.handshakes.spawn(async {
-                        timeout(GREETING_TIMEOUT, outcome).await.unwrap_or(Err(LinkError::TooSlow))
+                        timeout(AUTHENTICATION_TIMEOUT, outcome).await.unwrap_or(Err(LinkError::TooSlow))
                     });
                     self.slots.take(handshake.id(), address);
                 }
@@ -363,7 +363,7 @@ async fn authenticate(
             LinkError::Mute { peer, address }
         };
         let (mut send, mut receive) =
-            timeout(FIRST_WORD_TIMEOUT, connection.accept_bi()).await.map_err(|_| mute())??;
+            timeout(FIRST_MESSAGE_TIMEOUT, connection.accept_bi()).await.map_err(|_| mute())??;
         dialect = match handshake::accept(&mut send, &mut receive, &key).await {
             Err(HandshakeError::Malformed { step: "preamble", .. }) => return Err(mute()),
             result => result?,

@@ -219,7 +219,7 @@ impl LinkSender {
 
     /// Returns whether the peer is still processing a sent frame, meaning that its side of the stream is open.
     #[must_use]
-    pub fn is_worked_on(&self) -> bool {
+    pub fn is_peer_processing(&self) -> bool {
         self.outbound.available_permits() < OUTBOUND_STREAMS_MAX
     }
 

@@ -16,7 +16,7 @@ pub const CLOSE_CERTIFICATE_REQUIRED: u32 = 2;
 /// Close code: the closing side has not discovered its peer's endpoint ID.
 pub const CLOSE_NOT_A_MEMBER: u32 = 3;
 /// Overall timeout for authenticating an incoming peer.
-pub const GREETING_TIMEOUT: Duration = Duration::from_secs(60);
+pub const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A link could not be established. Nothing but the handshake was exchanged. Retry later.
 #[derive(Debug, thiserror::Error)]

@@ -66,7 +66,7 @@ pub fn of_change(document: &Automerge, change: &Change, patches: &[Patch]) -> St
     array(kept.map(|patch| patch_to_json(patch).to_string()).chain(conflicts))
 }
 
-/// Like [`of_whole`] for [`WRAPPING_KEY`], but takes JSON text so that numbers stay as written.
+/// Like [`of_replacement`] for [`WRAPPING_KEY`], but takes JSON text so that numbers stay as written.
 #[must_use]
 pub fn of_wrapped_text(content: &str) -> String {
     format!("[{}]", document_patch("put", Some(WRAPPING_KEY), content))
@@ -117,7 +117,7 @@ pub(crate) fn array(items: impl Iterator<Item = String>) -> String {
 
 /// Returns the patch that replaces the whole content of a document stored as bytes in one field.
 #[must_use]
-pub fn of_whole(content: &Value, field: &str) -> String {
+pub fn of_replacement(content: &Value, field: &str) -> String {
     json!([{"action": "put", "path": [], "value": content, "stored_in": field}]).to_string()
 }
 

@@ -48,7 +48,7 @@ use organization::Organization;
 use peat_gateway_leader::LeaderWork;
 
 pub use gaps::Gaps;
-pub use link::peer_errors::Troubles;
+pub use link::peer_errors::PeerErrors;
 pub use link::peers::{ConnectedPeer, Peers};
 pub use link::ports::Ports;
 pub use metrics::Metrics;

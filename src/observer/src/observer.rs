@@ -2,7 +2,7 @@
 
 use peat_gateway_control::Service;
 
-use super::link::peer_errors::Troubles;
+use super::link::peer_errors::PeerErrors;
 use super::link::peers::Peers;
 use super::link::ports::Ports;
 use super::metrics::Metrics;
@@ -19,7 +19,7 @@ pub struct Observer {
     /// The UDP port that each formation last used, which it reuses if this node becomes leader again.
     pub ports: Ports,
     /// Devices that the gateway can't connect to.
-    pub troubles: Troubles,
+    pub troubles: PeerErrors,
     /// Handles enrollment over the mesh protocol, and provides the formations' listen addresses.
     pub service: Service,
 }

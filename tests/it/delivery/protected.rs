@@ -78,10 +78,10 @@ async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> 
 /// Puts a mutual TLS proxy in front of a receiver, and returns its URL.
 async fn behind_tls(receiver: &Receiver, authority: &TestCa) -> String {
     let (own, mut roots) = (authority.sign(2100), rustls::RootCertStore::empty());
-    roots.add_parsable_certificates(pem::certificates(authority.pem.as_bytes()).expect("PEM"));
+    roots.add_parsable_certificates(pem::parse_certificates(authority.pem.as_bytes()).expect("PEM"));
     let (chain, key) = (
-        pem::certificates(own.cert.as_bytes()).expect("PEM"),
-        pem::private_key(own.key.as_bytes()).expect("PEM"),
+        pem::parse_certificates(own.cert.as_bytes()).expect("PEM"),
+        pem::parse_private_key(own.key.as_bytes()).expect("PEM"),
     );
     let clients = WebPkiClientVerifier::builder(roots.into()).build().expect("a verifier");
     let tls = rustls::ServerConfig::builder()

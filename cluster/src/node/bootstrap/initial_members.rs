@@ -21,7 +21,7 @@ use openraft::errors::{InitializeError, RaftError};
 
 use crate::blocking::blocking;
 use crate::error::StartError;
-use crate::membership::{Founders, MembershipConfig};
+use crate::membership::{InitialMembers, MembershipConfig};
 use crate::node::core::Core;
 use crate::node::handshake::{HandshakeClient, IdentifiedNode, describe};
 use crate::node::readiness::Readiness;
@@ -259,12 +259,12 @@ impl Bootstrap<'_> {
     /// with different counts can't form two clusters.
     fn other_initial_members(
         &self,
-        founders: Founders,
+        founders: InitialMembers,
         nodes: &BTreeMap<u64, IdentifiedNode>,
     ) -> Result<Vec<IdentifiedNode>, String> {
         let names = match founders {
-            Founders::Named(names) => names,
-            Founders::Nobody(reason) => return Err(reason),
+            InitialMembers::Named(names) => names,
+            InitialMembers::Nobody(reason) => return Err(reason),
         };
         let mut found = Vec::new();
         for name in &names {

@@ -12,7 +12,7 @@ pub(super) mod initial_members;
 
 use std::time::Duration;
 
-use peat_gateway_state::outcome::{RefusalKind, code as state_code};
+use peat_gateway_state::outcome::{RejectionKind, code as state_code};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -24,7 +24,7 @@ use super::membership::request::ChangeResult;
 use super::readiness::{Readiness, check_readiness};
 use crate::config::ClusterConfig;
 use crate::error::StartError;
-use crate::membership::{Founders, MembershipError, code};
+use crate::membership::{InitialMembers, MembershipError, code};
 use crate::wire::stored::member_to_stored;
 use initial_members::{Bootstrap, BootstrapOutcome, Seeds};
 
@@ -198,8 +198,8 @@ impl Bootstrapper<'_> {
     fn describe_missing_members(&self, missing: String) -> String {
         let orchestrator = self.bootstrap.config.orchestrator.as_ref();
         match orchestrator.map(|founders| founders.borrow().clone()) {
-            Some(Founders::Nobody(reason)) => format!("{reason}; {missing}"),
-            Some(Founders::Named(_)) | None => missing,
+            Some(InitialMembers::Nobody(reason)) => format!("{reason}; {missing}"),
+            Some(InitialMembers::Named(_)) | None => missing,
         }
     }
 
@@ -240,7 +240,7 @@ impl Bootstrapper<'_> {
         }
         let cluster = self.core.cluster_id().map(hex::encode).unwrap_or_default();
         Err(MembershipError::rejected(
-            RefusalKind::Conflict,
+            RejectionKind::Conflict,
             code::ALREADY_IN_A_CLUSTER,
             format!(
                 "this node belongs to cluster {cluster}; to move it, remove it from that cluster and \
@@ -261,7 +261,7 @@ impl Bootstrapper<'_> {
                 Ok(())
             }
             Ok(Err(error)) => Err(MembershipError::rejected(
-                RefusalKind::Conflict,
+                RejectionKind::Conflict,
                 code::FOREIGN_CLUSTER,
                 error.to_string(),
             )),

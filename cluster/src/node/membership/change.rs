@@ -10,7 +10,7 @@ use openraft::raft::Precondition;
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use peat_gateway_state::command::{Fence, MemberRecord, MembershipChange, RecordMembership};
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::outcome::RefusalKind;
+use peat_gateway_state::outcome::RejectionKind;
 use peat_gateway_state::{Actor, Command, Envelope, Outcome};
 use tokio::time::{Duration, Instant};
 
@@ -142,7 +142,7 @@ impl Members<'_> {
         let envelope = Envelope::new(actor.clone(), Command::RecordMembership(command));
         match self.proposals.propose_leader_work(&envelope, RECORD_TIMEOUT).await {
             Ok(committed) => match committed.outcome {
-                Outcome::Refused(rejection) if rejection.kind == RefusalKind::Fenced => {
+                Outcome::Refused(rejection) if rejection.kind == RejectionKind::Fenced => {
                     Err(ChangeResult::NotLeader(None))
                 }
                 Outcome::Refused(rejection) => Err(ChangeResult::Refused(rejection)),

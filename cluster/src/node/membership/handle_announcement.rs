@@ -5,7 +5,7 @@ use std::sync::PoisonError;
 
 use peat_gateway_state::command::MembershipChange;
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::outcome::RefusalKind;
+use peat_gateway_state::outcome::RejectionKind;
 
 use super::change::{Changes, Members, MembershipContext, Plan, record_of};
 use super::request::{Announcement, ChangeResult};
@@ -25,7 +25,7 @@ impl Members<'_> {
         let Some(known) = context.member(node) else {
             self.check_not_removed(node)?;
             return Err(rejected(
-                RefusalKind::Conflict,
+                RejectionKind::Conflict,
                 code::NOT_A_MEMBER,
                 format!(
                     "node {} is not a member of this cluster; to add it, run: peat-gateway cluster join",

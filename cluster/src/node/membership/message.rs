@@ -8,27 +8,27 @@ use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::{Actor, codec};
 
 use super::request::{Announcement, ChangeResult, Operation, Request};
-use crate::membership::{MembershipChanged, MembershipOrder};
+use crate::membership::{MembershipChanged, MembershipCommand};
 use crate::wire::stored::member_to_stored;
 
 pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::MembershipRequest {
     let operation = match &request.operation {
-        Operation::Operator(MembershipOrder::Add { peer_address, learner_only }) => {
+        Operation::Operator(MembershipCommand::Add { peer_address, learner_only }) => {
             Wire::Add(proto::AddMember {
                 peer_address: peer_address.clone(),
                 learner_only: *learner_only,
             })
         }
-        Operation::Operator(MembershipOrder::Promote { node, replaces }) => {
+        Operation::Operator(MembershipCommand::Promote { node, replaces }) => {
             Wire::Promote(proto::PromoteMember {
                 node_id: node.0,
                 replaces: replaces.map_or(0, |node| node.0),
             })
         }
-        Operation::Operator(MembershipOrder::Remove { node, forced }) => {
+        Operation::Operator(MembershipCommand::Remove { node, forced }) => {
             Wire::Remove(proto::RemoveMember { node_id: node.0, forced: forced.clone() })
         }
-        Operation::Operator(MembershipOrder::Transfer { to }) => {
+        Operation::Operator(MembershipCommand::Transfer { to }) => {
             Wire::Transfer(proto::TransferLeadership { node_id: to.map_or(0, |node| node.0) })
         }
         Operation::Join(node) => Wire::Join(proto::JoinMember {
@@ -54,20 +54,20 @@ pub(super) fn to_wire(request: &Request, timeout: Duration) -> proto::Membership
 pub(super) fn from_wire(message: proto::MembershipRequest) -> Result<Request, String> {
     let node = |id: u64| (id != 0).then_some(NodeId(id));
     let operation = match message.order.ok_or("the request type is unknown to this build")? {
-        Wire::Add(add) => Operation::Operator(MembershipOrder::Add {
+        Wire::Add(add) => Operation::Operator(MembershipCommand::Add {
             peer_address: add.peer_address,
             learner_only: add.learner_only,
         }),
-        Wire::Promote(promote) => Operation::Operator(MembershipOrder::Promote {
+        Wire::Promote(promote) => Operation::Operator(MembershipCommand::Promote {
             node: NodeId(promote.node_id),
             replaces: node(promote.replaces),
         }),
-        Wire::Remove(remove) => Operation::Operator(MembershipOrder::Remove {
+        Wire::Remove(remove) => Operation::Operator(MembershipCommand::Remove {
             node: NodeId(remove.node_id),
             forced: remove.forced,
         }),
         Wire::Transfer(transfer) => {
-            Operation::Operator(MembershipOrder::Transfer { to: node(transfer.node_id) })
+            Operation::Operator(MembershipCommand::Transfer { to: node(transfer.node_id) })
         }
         Wire::Join(join) => Operation::Join(announcement_from_wire(join.member, join.boot_id)?),
         Wire::Announce(node) => {
@@ -123,7 +123,7 @@ pub(crate) fn result_from_wire(response: proto::MembershipResponse) -> ChangeRes
         Some(Wire::NotLeader(other)) => {
             ChangeResult::NotLeader((other.leader != 0).then_some(other.leader))
         }
-        Some(Wire::Refused(bytes)) => match codec::decode(&bytes) {
+        Some(Wire::Refused(bytes)) => match codec::decode_exact(&bytes) {
             Ok(rejection) => ChangeResult::Refused(rejection),
             Err(error) => {
                 ChangeResult::Unknown(format!("could not read the leader's response: {error}"))
@@ -145,7 +145,7 @@ mod tests {
             [(None, None), (Some(String::new()), Some(0)), (Some("lost".to_owned()), Some(7))]
         {
             let operation =
-                Operation::Operator(MembershipOrder::Remove { node: NodeId(3), forced });
+                Operation::Operator(MembershipCommand::Remove { node: NodeId(3), forced });
             let actor = Actor {
                 principal: "a".into(),
                 source: "b".into(),

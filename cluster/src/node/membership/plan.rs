@@ -7,14 +7,14 @@ use openraft::async_runtime::WatchReceiver;
 use peat_gateway_state::Actor;
 use peat_gateway_state::command::MembershipChange;
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::outcome::{Refusal, RefusalKind, code as state_code};
+use peat_gateway_state::outcome::{Rejection, RejectionKind, code as state_code};
 use tokio::time::Instant;
 
 use super::change::{Changes, Members, MembershipContext, Plan, record_of};
 use super::quorum::check_quorum;
 use super::request::{Announcement, ChangeResult, Operation, Request};
 use super::validation::{check_cluster, rejected};
-use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipOrder, code};
+use crate::membership::{CAUGHT_UP_ENTRIES_MAX, MembershipChanged, MembershipCommand, code};
 use crate::node::transfer::{TransferError, transfer_leadership};
 use crate::raft::Member;
 
@@ -36,8 +36,8 @@ impl Members<'_> {
         if let Some(expected) = request.expected
             && expected != context.index()
         {
-            return Err(ChangeResult::Refused(Refusal::new(
-                RefusalKind::PreconditionFailed,
+            return Err(ChangeResult::Refused(Rejection::new(
+                RejectionKind::PreconditionFailed,
                 state_code::PRECONDITION_FAILED,
                 format!(
                     "the membership is {}, not {expected}; check its current state: peat-gateway cluster \
@@ -61,17 +61,17 @@ impl Members<'_> {
         deadline: Instant,
     ) -> Result<MembershipChanged, ChangeResult> {
         let plan = match operation {
-            Operation::Operator(MembershipOrder::Add { peer_address, learner_only }) => {
+            Operation::Operator(MembershipCommand::Add { peer_address, learner_only }) => {
                 self.plan_add(context, &peer_address, learner_only).await?
             }
-            Operation::Operator(MembershipOrder::Promote { node, replaces }) => {
+            Operation::Operator(MembershipCommand::Promote { node, replaces }) => {
                 let replaces = replaces.map(|old| old.0);
                 self.plan_promote(context, node.0, replaces).await?
             }
-            Operation::Operator(MembershipOrder::Remove { node, forced }) => {
+            Operation::Operator(MembershipCommand::Remove { node, forced }) => {
                 self.plan_remove(context, node.0, forced).await?
             }
-            Operation::Operator(MembershipOrder::Transfer { to }) => {
+            Operation::Operator(MembershipCommand::Transfer { to }) => {
                 return self.transfer(context, actor, to, deadline).await;
             }
             Operation::Join(joining) => match self.plan_join(context, joining).await? {
@@ -96,7 +96,7 @@ impl Members<'_> {
     ) -> Result<Plan, ChangeResult> {
         let found = self.handshakes.identify(address).await.map_err(|reason| {
             rejected(
-                RefusalKind::Conflict,
+                RejectionKind::Conflict,
                 code::UNREACHABLE_NODE,
                 format!(
                     "could not add the node at {reason}; it must run with PEAT_BOOTSTRAP=wait and this \
@@ -147,7 +147,7 @@ impl Members<'_> {
         require_member(context, node)?;
         if !context.is_learner(node) {
             let detail = format!("node {} is already a voter", NodeId(node));
-            return Err(rejected(RefusalKind::Conflict, code::NOT_A_LEARNER, detail));
+            return Err(rejected(RejectionKind::Conflict, code::NOT_A_LEARNER, detail));
         }
         self.check_caught_up(node)?;
         let mut changes = vec![Changes::AddVoterIds(BTreeSet::from([node]))];
@@ -158,7 +158,7 @@ impl Members<'_> {
             if voters.remove(&old) {
                 voters.insert(node);
                 check_quorum(self.core, context, &voters).await.map_err(|error| {
-                    rejected(RefusalKind::Conflict, code::WOULD_LOSE_QUORUM, error)
+                    rejected(RejectionKind::Conflict, code::WOULD_LOSE_QUORUM, error)
                 })?;
             }
             self.transfer_before_removal(context, old).await?;
@@ -180,7 +180,7 @@ impl Members<'_> {
         }
         let lacks = lag.map_or_else(|| "all entries".to_owned(), |lag| format!("{lag} entries"));
         Err(rejected(
-            RefusalKind::Conflict,
+            RejectionKind::Conflict,
             code::NOT_CAUGHT_UP,
             format!(
                 "node {} lags by {lacks}, and the limit for a voter is {CAUGHT_UP_ENTRIES_MAX}; wait until it has \
@@ -208,7 +208,7 @@ impl Members<'_> {
         if forced.as_ref().is_some_and(|r| r.is_empty() || r.len() > REASON_BYTES_MAX) {
             let detail =
                 format!("a forced removal needs a reason of 1 to {REASON_BYTES_MAX} bytes");
-            return Err(rejected(RefusalKind::Invalid, code::INVALID_REASON, detail));
+            return Err(rejected(RejectionKind::Invalid, code::INVALID_REASON, detail));
         }
         if context.member(node).is_none() {
             self.check_not_removed(node)?;
@@ -218,7 +218,7 @@ impl Members<'_> {
         if voters.remove(&node) {
             if voters.is_empty() {
                 let detail = "the last voter can't be removed: that would destroy the cluster";
-                return Err(rejected(RefusalKind::Conflict, code::LAST_VOTER, detail));
+                return Err(rejected(RejectionKind::Conflict, code::LAST_VOTER, detail));
             }
             if forced.is_none() {
                 check_quorum(self.core, context, &voters).await.map_err(|error| {
@@ -227,7 +227,7 @@ impl Members<'_> {
                          {} --force --reason WHY",
                         NodeId(node)
                     );
-                    rejected(RefusalKind::Conflict, code::WOULD_LOSE_QUORUM, detail)
+                    rejected(RejectionKind::Conflict, code::WOULD_LOSE_QUORUM, detail)
                 })?;
             }
             self.transfer_before_removal(context, node).await?;
@@ -274,12 +274,12 @@ impl Members<'_> {
             if !context.voters().contains(&to.0) {
                 let detail =
                     format!("node {to} is not a voter, so it can't lead; promote it first");
-                return Err(rejected(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
+                return Err(rejected(RejectionKind::Conflict, code::NOT_A_VOTER, detail));
             }
         }
         if context.voters().len() == 1 {
             let detail = "there is no other voter to transfer leadership to";
-            return Err(rejected(RefusalKind::Conflict, code::NOT_A_VOTER, detail));
+            return Err(rejected(RejectionKind::Conflict, code::NOT_A_VOTER, detail));
         }
         let index = self.record(context, actor, MembershipChange::Transfer { to }).await?;
         let timeout = deadline.saturating_duration_since(Instant::now()).min(TRANSFER_TIMEOUT);
@@ -289,7 +289,7 @@ impl Members<'_> {
             }
             Err(TransferError::NotLeader) => Err(ChangeResult::NotLeader(None)),
             Err(error @ (TransferError::NotAVoter(_) | TransferError::NoOther)) => {
-                Err(rejected(RefusalKind::Conflict, code::NOT_A_VOTER, error.to_string()))
+                Err(rejected(RejectionKind::Conflict, code::NOT_A_VOTER, error.to_string()))
             }
             Err(error) => Err(ChangeResult::Unknown(error.to_string())),
         }
@@ -322,6 +322,6 @@ pub(super) fn removing(context: &MembershipContext, node: u64) -> Changes {
 fn require_member(context: &MembershipContext, node: u64) -> Result<&Member, ChangeResult> {
     context.member(node).ok_or_else(|| {
         let detail = format!("there is no member {}", NodeId(node));
-        rejected(RefusalKind::NotFound, state_code::NOT_FOUND, detail)
+        rejected(RejectionKind::NotFound, state_code::NOT_FOUND, detail)
     })
 }

@@ -1,16 +1,16 @@
 //! Membership requests to the leader, and its responses.
 
 use peat_gateway_state::Actor;
-use peat_gateway_state::outcome::Refusal;
+use peat_gateway_state::outcome::Rejection;
 
-use crate::membership::{MembershipChanged, MembershipOrder};
+use crate::membership::{MembershipChanged, MembershipCommand};
 use crate::raft::Member;
 
 /// The operation that the leader should perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     /// An operator's request.
-    Operator(MembershipOrder),
+    Operator(MembershipCommand),
     /// A new node's request to join.
     Join(Announcement),
     /// A member reports its boot ID and addresses.
@@ -41,7 +41,7 @@ pub(crate) enum ChangeResult {
     /// No effect: the node isn't the leader. Contains the leader that the node knows of.
     NotLeader(Option<u64>),
     /// No effect, and the same request would be rejected again.
-    Refused(Refusal),
+    Refused(Rejection),
     /// No effect, but a retry may succeed.
     Nothing(String),
     /// The request may have been executed.

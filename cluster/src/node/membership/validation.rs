@@ -1,7 +1,7 @@
 //! The checks that a node must pass to become a member or change its address.
 
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::outcome::{Refusal, RefusalKind, code as state_code};
+use peat_gateway_state::outcome::{Rejection, RejectionKind, code as state_code};
 use peat_gateway_state::query;
 
 use super::change::{Members, MembershipContext};
@@ -9,8 +9,8 @@ use super::request::{Announcement, ChangeResult};
 use crate::membership::code;
 use crate::node::handshake::IdentifiedNode;
 
-pub(super) fn rejected(kind: RefusalKind, code: &str, detail: impl Into<String>) -> ChangeResult {
-    ChangeResult::Refused(Refusal::new(kind, code, detail))
+pub(super) fn rejected(kind: RejectionKind, code: &str, detail: impl Into<String>) -> ChangeResult {
+    ChangeResult::Refused(Rejection::new(kind, code, detail))
 }
 
 impl Members<'_> {
@@ -23,7 +23,7 @@ impl Members<'_> {
         self.check_not_removed(node)?;
         if context.member(node).is_some() {
             let detail = format!("node {} is already a member", NodeId(node));
-            return Err(rejected(RefusalKind::Conflict, code::ALREADY_MEMBER, detail));
+            return Err(rejected(RejectionKind::Conflict, code::ALREADY_MEMBER, detail));
         }
         Ok(())
     }
@@ -32,7 +32,7 @@ impl Members<'_> {
     pub(super) fn check_version(&self, found: &IdentifiedNode) -> Result<(), ChangeResult> {
         self.versions.check_member_version(found.versions).map_err(|reason| {
             let detail = format!("could not add the node at {}: {reason}", found.address);
-            rejected(RefusalKind::Conflict, code::UNSUPPORTED_VERSION, detail)
+            rejected(RejectionKind::Conflict, code::UNSUPPORTED_VERSION, detail)
         })
     }
 
@@ -41,7 +41,7 @@ impl Members<'_> {
         match removed.map_err(|error| ChangeResult::Nothing(error.to_string()))? {
             None => Ok(()),
             Some(_) => Err(rejected(
-                RefusalKind::Conflict,
+                RejectionKind::Conflict,
                 state_code::NODE_REMOVED,
                 format!(
                     "node {} was removed and can't rejoin with the same ID; empty its data directory \
@@ -66,7 +66,7 @@ impl Members<'_> {
             Err(reason) => reason,
         };
         Err(rejected(
-            RefusalKind::Conflict,
+            RejectionKind::Conflict,
             code::UNREACHABLE_NODE,
             format!(
                 "the leader can't reach node {} at its peer address {reason}; correct PEAT_PEER_ADDRESS",
@@ -85,7 +85,7 @@ pub(super) fn check_cluster(
         return Ok(());
     }
     Err(rejected(
-        RefusalKind::Conflict,
+        RejectionKind::Conflict,
         code::FOREIGN_CLUSTER,
         format!(
             "the node at {} belongs to cluster {}; stop it, empty its data directory, and start it \
@@ -99,7 +99,7 @@ pub(super) fn check_cluster(
 /// Returns the rejection for a second process with the same ID.
 pub(super) fn duplicate(node: u64, address: &str) -> ChangeResult {
     rejected(
-        RefusalKind::Conflict,
+        RejectionKind::Conflict,
         code::DUPLICATE_NODE,
         format!(
             "node {} is already running at {address}: this data directory is a copy. Stop this process, \

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use super::rounds::ReadIndexSource;
 use super::voters::{Confirmed, Voters};
 #[cfg(any(test, feature = "mutants"))]
-use crate::bugs::{Bug, planted};
+use crate::bugs::{Bug, is_injected};
 use crate::node::core::Raft;
 use crate::raft::Vote;
 use crate::status::Leadership;
@@ -82,7 +82,7 @@ impl LeaderState {
     /// Whether these nodes are a majority of the voters, or of both voter sets during a membership change.
     pub(super) fn is_quorum(&self, nodes: &BTreeSet<u64>) -> bool {
         #[cfg(any(test, feature = "mutants"))]
-        if planted(Bug::LeaderUnconfirmed) {
+        if is_injected(Bug::LeaderUnconfirmed) {
             return true;
         }
         let metrics = self.raft.server_metrics();

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::ReadRounds;
 #[cfg(any(test, feature = "mutants"))]
-use crate::bugs::{Bug, planted};
+use crate::bugs::{Bug, is_injected};
 use crate::error::ReadIndexError;
 use crate::node::core::{Core, RETRY_DELAY, SHUTTING_DOWN};
 use crate::request::Consistency;
@@ -21,7 +21,7 @@ pub(crate) async fn read(
 ) -> Result<View, ReadIndexError> {
     check_in_service(core)?;
     #[cfg(any(test, feature = "mutants"))]
-    let stale = consistency.stale || planted(Bug::StaleReadAsLinearizable);
+    let stale = consistency.stale || is_injected(Bug::StaleReadAsLinearizable);
     #[cfg(any(test, feature = "mutants"))]
     let consistency = Consistency { stale, ..consistency };
     let deadline = Instant::now() + timeout;

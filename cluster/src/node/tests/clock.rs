@@ -5,7 +5,7 @@ use peat_gateway_state::query;
 use super::{WAIT_TIMEOUT, alarms_are, alarms_seen, leads, other_leads};
 use crate::error::ProposeError;
 use crate::handle::Handle;
-use crate::membership::MembershipOrder;
+use crate::membership::MembershipCommand;
 use crate::support::{Cluster, wait, write};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -51,7 +51,7 @@ async fn leader_whose_clock_jumps_timestamps_nothing_and_transfers_leadership() 
     inject(&handle, Duration::ZERO);
     alarms_are(&handle, &[]).await;
     // The node may lead again.
-    let request = MembershipOrder::Transfer { to: Some(handle.node_id()) };
+    let request = MembershipCommand::Transfer { to: Some(handle.node_id()) };
     cluster.change_members(new, request).await.unwrap();
     wait("it leads", || if leads(&handle) { Ok(()) } else { Err("it doesn't") }).await;
     write_with_retries(&handle, "after").await;

@@ -3,7 +3,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::other_leads;
-use crate::membership::MembershipOrder;
+use crate::membership::MembershipCommand;
 use crate::support::{Cluster, has, wait, write};
 
 const CHANGES: usize = 10;
@@ -28,7 +28,7 @@ async fn every_node_stays_ready_and_accepts_writes_during_leadership_transfer() 
         })
         .collect();
     for change in 0..CHANGES {
-        let request = MembershipOrder::Transfer { to: None };
+        let request = MembershipCommand::Transfer { to: None };
         cluster.change_members(leader, request).await.unwrap();
         for node in 0..3 {
             write(&cluster.handle(node), &format!("change-{change}-{node}")).await.unwrap();
@@ -60,7 +60,7 @@ async fn slow_former_leader_still_responds_to_forwarded_proposals() {
         });
         let arrived = || has(&other.local_view(), "forwarded").then_some(()).ok_or("no");
         wait("a quorum has it", arrived).await;
-        cluster.nodes[slow].as_ref().unwrap().hand_on_leadership().await;
+        cluster.nodes[slow].as_ref().unwrap().transfer_leadership().await;
         other_leads(&cluster, slow).await;
         tokio::time::sleep(SLOW).await;
         drop((hold, hold_syncs));

@@ -252,7 +252,7 @@ async fn next_to_send<'r>(
 fn attempt(response: proto::ProposeResponse) -> Attempt {
     use proto::propose_response::Result as Wire;
     match response.result {
-        Some(Wire::Committed(committed)) => match codec::decode(&committed.outcome) {
+        Some(Wire::Committed(committed)) => match codec::decode_exact(&committed.outcome) {
             Ok(outcome) => Attempt::Decided(Committed {
                 outcome,
                 index: committed.index,

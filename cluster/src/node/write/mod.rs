@@ -22,7 +22,7 @@ use super::core::{Core, RETRY_DELAY, Raft, SHUTTING_DOWN};
 use super::find_leader::{FindLeader, LeaderFinder};
 use super::versions::Versions;
 #[cfg(any(test, feature = "mutants"))]
-use crate::bugs::{Bug, planted};
+use crate::bugs::{Bug, is_injected};
 use crate::config::WriteLimits;
 use crate::error::ProposeError;
 use crate::health::AlarmCode;
@@ -102,7 +102,7 @@ impl Proposals<'_> {
         let mut unknown = None;
         let is_idempotent = envelope.idempotency.is_some();
         #[cfg(any(test, feature = "mutants"))]
-        let is_idempotent = is_idempotent || planted(Bug::UnknownTriedAgain);
+        let is_idempotent = is_idempotent || is_injected(Bug::UnknownTriedAgain);
         loop {
             changes.borrow_and_update();
             let failed = match self.attempt(bytes.clone(), deadline).await {
@@ -187,7 +187,7 @@ impl Proposals<'_> {
         self.versions.admit(&envelope.command).await?;
         let bytes = encode(envelope)?;
         #[cfg(any(test, feature = "mutants"))]
-        if planted(Bug::OldEpochAccepted) {
+        if is_injected(Bug::OldEpochAccepted) {
             return match self.attempt(bytes, Instant::now() + timeout).await {
                 Attempt::Decided(committed) => Ok(committed),
                 _ => Err(ProposeError::Unavailable("there is no leader".to_owned())),
@@ -221,7 +221,7 @@ impl Proposals<'_> {
             return Some(Attempt::Unavailable(reason));
         }
         let reason = self.core.health.no_space()?;
-        let is_allowed = codec::decode::<Envelope>(envelope)
+        let is_allowed = codec::decode_exact::<Envelope>(envelope)
             .is_ok_and(|envelope| frees_space(&envelope.command));
         (!is_allowed).then_some(Attempt::NoSpace(reason))
     }

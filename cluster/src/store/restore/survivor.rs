@@ -246,7 +246,7 @@ fn describe(entry: &Entry) -> String {
     match &entry.payload {
         EntryPayload::Blank => "no command".to_owned(),
         EntryPayload::Membership(_) => "a change of members".to_owned(),
-        EntryPayload::Normal(command) => match codec::decode::<Envelope>(&command.envelope) {
+        EntryPayload::Normal(command) => match codec::decode_exact::<Envelope>(&command.envelope) {
             Ok(envelope) => {
                 let shown = format!("{:?}", envelope.command);
                 let name: String = shown.chars().take_while(|c| c.is_alphanumeric()).collect();

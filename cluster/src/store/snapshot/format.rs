@@ -299,7 +299,7 @@ impl<R: Read> SnapshotReader<R> {
             }
         }
         self.check_trailer(hasher, rows)?;
-        let wanted: StateHash = peat_gateway_state::codec::decode(&self.header.state_hash)
+        let wanted: StateHash = peat_gateway_state::codec::decode_exact(&self.header.state_hash)
             .map_err(|reason| corrupt(&format!("state hash: {reason}")))?;
         if wanted.digest() != sums.digest() {
             return Err(corrupt("its rows don't match its state hash"));

@@ -13,28 +13,28 @@ use super::work::{ApplyContext, Decided, reject};
 use super::{cursors, jobs, sink, staging, version};
 use crate::codec;
 use crate::command::{
-    Actor, DiscardLetters, IDENTITY_FROM, LetterReport, RedriveLetters, Refused, SettleLetters,
-    StagedLetter,
+    Actor, DiscardDeadLetters, IDENTITY_FROM, DeadLetterReport, RedriveDeadLetters, RejectedEvent, SettleDeadLetters,
+    StagedDeadLetter,
 };
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
-    ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, HaltCause, JobTask, JournalRow, LetterChoice,
-    LetterCount, LetterState, REASON_BYTES_MAX,
+    RESPONSE_BYTES_MAX, ResponseHeader, DeadLetter, HaltCause, JobTask, JournalRow, DeadLetterSelector,
+    DeadLetterCount, DeadLetterState, REASON_BYTES_MAX,
 };
 use crate::rejection::Message;
 use crate::space::{ReadError, Space};
 
 /// Records the outcome of a sink's rejected events.
-pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleLetters) -> Decided {
-    let SettleLetters { fence, org_id, sink_id, report } = command;
+pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleDeadLetters) -> Decided {
+    let SettleDeadLetters { fence, org_id, sink_id, report } = command;
     // The sink may have been deleted in the meantime.
     let Some(mut cursor) = query::cursor(&work.rows, &org_id, &sink_id)? else {
         return Ok(Outcome::Done);
     };
-    let LetterReport { set_aside, delivered, refused } = report;
+    let DeadLetterReport { set_aside, delivered, refused } = report;
     let mut count = cursor.letters.unwrap_or_default();
     let mut last_row = None;
     for event in set_aside {
@@ -43,7 +43,7 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleLetters) -> Dec
             Some(staged) => staged_row(work, &org_id, staged)?.alone(sequence),
             None => event_row(work, &org_id, sequence, &mut last_row)?,
         };
-        if query::letter(&work.rows, &org_id, &sink_id, sequence)?.is_none() {
+        if query::dead_letter(&work.rows, &org_id, &sink_id, sequence)?.is_none() {
             let Some(row) = row else { continue };
             add_dead_letter(work, (&org_id, &sink_id), event, &row, &mut count)?;
         }
@@ -53,12 +53,12 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleLetters) -> Dec
         remove(work, (&org_id, &sink_id), sequence, &mut count)?;
     }
     for event in refused {
-        let stored = query::letter(&work.rows, &org_id, &sink_id, event.sequence)?;
+        let stored = query::dead_letter(&work.rows, &org_id, &sink_id, event.sequence)?;
         let Some(mut letter) = stored else { continue };
-        letter.state = LetterState::Refused;
+        letter.state = DeadLetterState::Refused;
         letter.attempts = letter.attempts.saturating_add(event.attempts);
         letter.answer = truncate_response(&event.answer);
-        letter.answer_headers = event.answer_headers.map(AnswerHeader::bounded);
+        letter.answer_headers = event.answer_headers.map(ResponseHeader::bounded);
         letter.refused_at = Some(work.entry.now);
         write(work, (&org_id, &sink_id), &letter)?;
     }
@@ -72,15 +72,15 @@ pub(super) fn settle(work: &mut ApplyContext<'_>, command: SettleLetters) -> Dec
 pub(super) fn redrive(
     work: &mut ApplyContext<'_>,
     actor: &Actor,
-    command: &RedriveLetters,
+    command: &RedriveDeadLetters,
 ) -> Decided {
-    let RedriveLetters { org_id, sink_id, choice } = command;
+    let RedriveDeadLetters { org_id, sink_id, choice } = command;
     let of = (org_id, sink_id);
     jobs::finish_redrives(work, org_id)?;
     let mut sequences = Vec::new();
     for mut letter in selected(work, of, choice)? {
-        if letter.state == LetterState::Refused {
-            letter.state = LetterState::Due;
+        if letter.state == DeadLetterState::Refused {
+            letter.state = DeadLetterState::Due;
             write(work, of, &letter)?;
             sequences.push(letter.sequence);
         }
@@ -98,8 +98,8 @@ pub(super) fn redrive(
 }
 
 /// Deletes dead letters.
-pub(super) fn discard(work: &mut ApplyContext<'_>, command: &DiscardLetters) -> Decided {
-    let DiscardLetters { org_id, sink_id, choice, reason } = command;
+pub(super) fn discard(work: &mut ApplyContext<'_>, command: &DiscardDeadLetters) -> Decided {
+    let DiscardDeadLetters { org_id, sink_id, choice, reason } = command;
     if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX {
         return reject(Message::DiscardReasonLength);
     }
@@ -130,9 +130,9 @@ fn decided(work: &mut ApplyContext<'_>, of: (&OrgId, &SinkId), letters: u64) -> 
 fn staged_row(
     work: &mut ApplyContext<'_>,
     org: &OrgId,
-    staged: &StagedLetter,
+    staged: &StagedDeadLetter,
 ) -> Decided<JournalRow> {
-    let StagedLetter { app_id, document, id, parts } = staged;
+    let StagedDeadLetter { app_id, document, id, parts } = staged;
     let bytes = staging::take(work, (org, app_id, document), id, *parts)?;
     codec::decode_exact(&bytes).or_else(|_| reject(Message::StagedRowMalformed { id: *id }))
 }
@@ -140,10 +140,10 @@ fn staged_row(
 fn selected(
     work: &ApplyContext<'_>,
     (org, sink): (&OrgId, &SinkId),
-    choice: &LetterChoice,
+    choice: &DeadLetterSelector,
 ) -> Decided<Vec<DeadLetter>> {
     sink::existing(work, org, sink)?;
-    let mut letters = query::letters(&work.rows, org, sink, None, usize::MAX)?;
+    let mut letters = query::dead_letters(&work.rows, org, sink, None, usize::MAX)?;
     letters.retain(|letter| choice.matches(letter));
     Ok(letters)
 }
@@ -166,9 +166,9 @@ fn event_row(
 fn add_dead_letter(
     work: &mut ApplyContext<'_>,
     of: (&OrgId, &SinkId),
-    event: Refused,
+    event: RejectedEvent,
     row: &JournalRow,
-    count: &mut LetterCount,
+    count: &mut DeadLetterCount,
 ) -> Decided<()> {
     let encoded = codec::encode(row);
     let bytes = encoded.len() as u64;
@@ -190,15 +190,15 @@ fn add_dead_letter(
         app_id: stored.app_id,
         document: stored.document,
         event_id: stored.event_id,
-        state: if was_tried { LetterState::Refused } else { LetterState::Due },
+        state: if was_tried { DeadLetterState::Refused } else { DeadLetterState::Due },
         attempts: event.attempts,
         answer: truncate_response(&event.answer),
-        answer_headers: event.answer_headers.map(AnswerHeader::bounded),
+        answer_headers: event.answer_headers.map(ResponseHeader::bounded),
         set_aside_at: work.entry.now,
         refused_at: was_tried.then_some(work.entry.now),
         bytes,
     };
-    work.rows.put(Space::LetterEvent, keys::letter(of.0, of.1, sequence), encoded)?;
+    work.rows.put(Space::LetterEvent, keys::dead_letter(of.0, of.1, sequence), encoded)?;
     write(work, of, &letter)
 }
 
@@ -206,11 +206,11 @@ fn remove(
     work: &mut ApplyContext<'_>,
     of: (&OrgId, &SinkId),
     sequence: u64,
-    count: &mut LetterCount,
+    count: &mut DeadLetterCount,
 ) -> Decided<()> {
-    let Some(letter) = query::letter(&work.rows, of.0, of.1, sequence)? else { return Ok(()) };
+    let Some(letter) = query::dead_letter(&work.rows, of.0, of.1, sequence)? else { return Ok(()) };
     for space in [Space::Letter, Space::LetterEvent] {
-        work.rows.delete(space, keys::letter(of.0, of.1, sequence))?;
+        work.rows.delete(space, keys::dead_letter(of.0, of.1, sequence))?;
     }
     count.letters = count.letters.saturating_sub(1);
     count.bytes = count.bytes.saturating_sub(letter.bytes);
@@ -218,11 +218,11 @@ fn remove(
 }
 
 fn write(work: &mut ApplyContext<'_>, of: (&OrgId, &SinkId), letter: &DeadLetter) -> Decided<()> {
-    let key = keys::letter(of.0, of.1, letter.sequence);
+    let key = keys::dead_letter(of.0, of.1, letter.sequence);
     Ok(work.rows.put_record(Space::Letter, key, letter)?)
 }
 
 fn truncate_response(text: &str) -> String {
-    let end = text.floor_char_boundary(ANSWER_BYTES_MAX.min(text.len()));
+    let end = text.floor_char_boundary(RESPONSE_BYTES_MAX.min(text.len()));
     text.get(..end).unwrap_or_default().to_owned()
 }

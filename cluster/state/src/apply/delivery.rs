@@ -3,7 +3,7 @@
 use super::audit::{self, NewEntry};
 use super::work::{ApplyContext, Decided, check_revision};
 use super::{cursors, sink, sink_history};
-use crate::command::{Actor, ReportSink, SinkNews};
+use crate::command::{Actor, ReportSink, SinkUpdate};
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::AuditAction;
@@ -15,16 +15,16 @@ pub(super) fn report(work: &mut ApplyContext<'_>, actor: &Actor, command: Report
     let sink = sink::existing(work, &org_id, &sink_id)?;
     check_revision(Some(revision), sink.revision)?;
     match news {
-        SinkNews::Tried { attempts, trouble } => {
+        SinkUpdate::Tried { attempts, trouble } => {
             sink_history::note(work, &sink, attempts, trouble)?
         }
-        SinkNews::CatchesUp(through) => {
+        SinkUpdate::CatchesUp(through) => {
             let last = query::counters(&work.rows, &org_id)?.journal_last;
             let mut cursor = query::cursor(&work.rows, &org_id, &sink_id)?.unwrap_or_default();
             cursor.by_content_through = cursor.by_content_through.max(Some(through.min(last)));
             cursors::write(work, (&org_id, &sink_id), cursor)?;
         }
-        SinkNews::Halted(cause) => {
+        SinkUpdate::Halted(cause) => {
             sink::halt(work, sink, cause)?;
             let target = &format!("sink/{org_id}/{sink_id}: {}", cause.word());
             let entry =

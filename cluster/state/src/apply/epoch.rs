@@ -14,7 +14,7 @@ pub(super) fn claim(work: &mut ApplyContext<'_>, actor: &Actor, command: &ClaimE
     let epoch = Epoch(work.entry.index);
     let record = ClusterEpoch { epoch, node: command.node, term: command.term };
     work.rows.put_record(Space::Cluster, keys::cluster(ClusterKey::Epoch), &record)?;
-    work.rows.delete_range(Space::ChangePart, &keys::whole_space(), &|_| true)?;
+    work.rows.delete_range(Space::ChangePart, &keys::full_range(), &|_| true)?;
     let target = format!("node/{}", command.node);
     audit::record_done(&mut work.rows, &work.entry, actor, AuditAction::ClaimEpoch, &target)?;
     Ok(Outcome::EpochClaimed(epoch))

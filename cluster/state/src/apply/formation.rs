@@ -124,7 +124,7 @@ pub(super) fn delete(work: &mut ApplyContext<'_>, command: &DeleteFormation) -> 
 /// upgrade would disconnect nodes that have no certificate.
 pub(super) fn keep_access_by_secret(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
     let mut formations = Vec::new();
-    let range = keys::whole_space();
+    let range = keys::full_range();
     query::scan_records(rows, Space::Formation, &range, false, &mut |_, formation: Formation| {
         formations.push(formation);
         true

@@ -5,7 +5,7 @@ use super::work::Entry;
 use crate::codec::Key;
 use crate::command::{Actor, IDEMPOTENCY_KEY_BYTES_MAX, Idempotency};
 use crate::keys;
-use crate::outcome::{RefusalKind, code};
+use crate::outcome::{RejectionKind, code};
 use crate::query;
 use crate::record::IdempotencyRecord;
 use crate::rejection::{Message, Verdict, decode_verdict, encode_verdict};
@@ -136,7 +136,7 @@ fn should_store(verdict: &Verdict) -> bool {
     match verdict {
         Ok(_) => true,
         Err(rejection) => {
-            !matches!(rejection.kind(), RefusalKind::Unavailable | RefusalKind::Fenced)
+            !matches!(rejection.kind(), RejectionKind::Unavailable | RejectionKind::Fenced)
                 && rejection.code() != code::IDEMPOTENCY_KEY_REUSED
         }
     }

@@ -8,7 +8,7 @@ use crate::ids::OrgId;
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{DeadLetter, JOBS_KEPT, Job, JobProgress, JobState, JobTask, LetterState};
+use crate::record::{DeadLetter, JOBS_KEPT, Job, JobProgress, JobState, JobTask, DeadLetterState};
 use crate::rejection::Message;
 use crate::space::Space;
 
@@ -82,12 +82,12 @@ pub(super) fn cancel(work: &mut ApplyContext<'_>, command: &CancelJob) -> Decide
         return Ok(Outcome::Done);
     }
     if let (Some(org), JobTask::Redrive { sink_id, .. }) = (&job.org_id, &job.task) {
-        for letter in query::letters_of_job(&work.rows, &job)? {
-            let key = keys::letter(org, sink_id, letter.sequence);
+        for letter in query::dead_letters_of_job(&work.rows, &job)? {
+            let key = keys::dead_letter(org, sink_id, letter.sequence);
             work.rows.put_record(
                 Space::Letter,
                 key,
-                &DeadLetter { state: LetterState::Refused, ..letter },
+                &DeadLetter { state: DeadLetterState::Refused, ..letter },
             )?;
         }
         work.effects.letters = true;

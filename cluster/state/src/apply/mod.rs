@@ -53,7 +53,7 @@ use self::idempotency::IdempotencyLookup;
 use self::work::{ApplyContext, Decided, Entry, attempt};
 use crate::codec;
 use crate::command::{Actor, Command, Envelope, FIRST_VERSION, Fence, Idempotency};
-use crate::outcome::{Outcome, RefusalKind};
+use crate::outcome::{Outcome, RejectionKind};
 use crate::query;
 use crate::rejection::{Message, Verdict};
 use crate::space::ReadError;
@@ -213,7 +213,7 @@ fn leader_work(
             // A command rejected as unavailable is proposed again unchanged, and still needs its
             // staged parts.
             if let Err(rejection) = &decided.0
-                && rejection.kind() != RefusalKind::Unavailable
+                && rejection.kind() != RejectionKind::Unavailable
             {
                 staging::discard_parts(overlay, parts)?;
             }

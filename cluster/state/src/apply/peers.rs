@@ -1,7 +1,7 @@
 //! Records where mesh nodes were last seen, so that the next leader can dial them immediately.
 
 use super::work::{ApplyContext, Decided, reject};
-use crate::command::{PEERS_PER_COMMAND_MAX, RememberPeers};
+use crate::command::{PEERS_PER_COMMAND_MAX, RecordPeers};
 use crate::ids::{AppId, OrgId};
 use crate::keys;
 use crate::outcome::Outcome;
@@ -14,8 +14,8 @@ use crate::space::Space;
 const PEER_ID_BYTES: usize = 64;
 
 /// Stores peers, evicting the least recently seen ones above the limit.
-pub(super) fn remember(work: &mut ApplyContext<'_>, command: RememberPeers) -> Decided {
-    let RememberPeers { org_id, app_id, peers, .. } = command;
+pub(super) fn remember(work: &mut ApplyContext<'_>, command: RecordPeers) -> Decided {
+    let RecordPeers { org_id, app_id, peers, .. } = command;
     if peers.len() > PEERS_PER_COMMAND_MAX {
         return reject(Message::TooManyPeers { count: peers.len() });
     }

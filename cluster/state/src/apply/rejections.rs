@@ -2,16 +2,16 @@
 
 use super::audit::{NewEntry, append};
 use super::work::{ApplyContext, Decided, reject};
-use crate::command::{REFUSALS_PER_COMMAND_MAX, RecordRefusals};
+use crate::command::{REJECTIONS_PER_COMMAND_MAX, RecordRejections};
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::AuditAction;
 use crate::rejection::Message;
 
 /// Writes one entry per rejection, to its organization's chain if the organization exists.
-pub(super) fn record(work: &mut ApplyContext<'_>, command: RecordRefusals) -> Decided {
+pub(super) fn record(work: &mut ApplyContext<'_>, command: RecordRejections) -> Decided {
     let count = command.refusals.len();
-    if count > REFUSALS_PER_COMMAND_MAX {
+    if count > REJECTIONS_PER_COMMAND_MAX {
         return reject(Message::TooManyRejections { count });
     }
     for record in command.refusals {

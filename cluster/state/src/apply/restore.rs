@@ -150,7 +150,7 @@ impl Restoration {
     /// Moves fully caught-up cursors to the raised end of the journal. Lagging cursors skip the gap when
     /// they reach it.
     fn raise_cursors(&mut self, overlay: &mut Overlay<'_>) -> Result<bool, ReadError> {
-        let (start, end) = keys::after(keys::whole_space(), &self.after);
+        let (start, end) = keys::after(keys::full_range(), &self.after);
         let mut page: Vec<(Vec<u8>, Cursor)> = Vec::new();
         query::scan_records(overlay, Space::Cursor, &(start, end), false, &mut |key, cursor| {
             page.push((key.to_vec(), cursor));
@@ -183,10 +183,10 @@ impl Restoration {
             overlay.put_record(Space::Cluster, key, &settings)?;
         }
         // The old cluster's nodes are not members of the new one, whose nodes report their own keys.
-        overlay.delete_range(Space::NodeKeys, &keys::whole_space(), &|_| true)?;
+        overlay.delete_range(Space::NodeKeys, &keys::full_range(), &|_| true)?;
         // A session may have been revoked, or an approval used, after the snapshot was saved.
         for space in [Space::Session, Space::Approval] {
-            overlay.delete_range(space, &keys::whole_space(), &|_| true)?;
+            overlay.delete_range(space, &keys::full_range(), &|_| true)?;
         }
         let as_of = query::clock(overlay)?.now;
         let now = as_of.max(facts.time_ms);

@@ -5,7 +5,7 @@ use super::{cursors, version};
 use crate::command::DELIVERY_FROM;
 use crate::keys;
 use crate::query;
-use crate::record::{ATTEMPTS_KEPT, Attempt, Sink, Trouble};
+use crate::record::{ATTEMPTS_KEPT, Attempt, Sink, DeliveryFailure};
 use crate::space::Space;
 
 /// Clears a sink's failure state after an operator has intervened.
@@ -21,7 +21,7 @@ pub(super) fn note(
     work: &mut ApplyContext<'_>,
     sink: &Sink,
     attempts: Vec<Attempt>,
-    trouble: Option<Trouble>,
+    trouble: Option<DeliveryFailure>,
 ) -> Decided<()> {
     let Sink { org_id, sink_id, .. } = sink;
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();

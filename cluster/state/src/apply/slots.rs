@@ -35,7 +35,7 @@ pub(super) fn free(rows: &mut Overlay<'_>, formation: &Formation) -> Result<(), 
 /// Assigns slots to existing formations, oldest first. Only for a cluster that has no slots yet.
 pub(super) fn assign_all(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
     let mut oldest = BTreeSet::new();
-    let range = keys::whole_space();
+    let range = keys::full_range();
     query::scan_records(rows, Space::Formation, &range, false, &mut |_, formation: Formation| {
         oldest.insert((formation.created_at, formation.org_id, formation.app_id));
         if oldest.len() > usize::from(MESH_SLOTS_MAX) {
@@ -57,7 +57,7 @@ pub(super) fn assign_all(rows: &mut Overlay<'_>) -> Result<(), ReadError> {
 /// Scans the slots from 0 and returns the first gap.
 fn lowest_free(rows: &Overlay<'_>) -> Result<Option<u16>, ReadError> {
     let mut slot = 0;
-    let (start, end) = keys::whole_space();
+    let (start, end) = keys::full_range();
     rows.scan(Space::MeshSlot, &start, &end, false, &mut |key, _| {
         let taken = keys::slot_of(key) == Some(slot);
         slot += u16::from(taken);

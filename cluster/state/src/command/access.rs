@@ -4,7 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::ids::{Hash32, OrgId, ScopedId};
-use crate::record::{Grant, Grantee, GuardedAct, Holder, SealedSecret, TimedHash};
+use crate::record::{Grant, Grantee, GuardedAction, Holder, SealedSecret, TimedHash};
 
 /// A change to providers, roles, API tokens, sessions or approvals. Each is rejected with `not_found` if the
 /// record that it refers to doesn't exist.
@@ -81,7 +81,7 @@ pub enum ChangeAccess {
         id: ScopedId,
         /// The action to approve.
         #[n(1)]
-        act: GuardedAct,
+        act: GuardedAction,
         /// The actor's justification.
         #[n(2)]
         reason: String,

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::ids::{AppId, Hash32, MeshNodeId, OrgId, PublicKey, TokenId};
-use crate::record::{Tier, Voucher};
+use crate::record::{Tier, Attestation};
 
 /// A certificate that the proposer has already signed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -64,7 +64,7 @@ pub enum Entitlement {
     Provider {
         /// The credential's holder and the rule that matched.
         #[n(0)]
-        voucher: Box<Voucher>,
+        voucher: Box<Attestation>,
         /// When the credential expires, in Unix ms. Its use need not be tracked after that.
         #[n(1)]
         proof_ends_at: u64,

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, SinkId};
-use crate::record::{AnswerHeader, LetterChoice};
+use crate::record::{ResponseHeader, DeadLetterSelector};
 
 /// Maximum number of entries in one report.
 pub const REPORT_ENTRIES_MAX: usize = 256;
@@ -15,7 +15,7 @@ pub const REPORT_ENTRIES_MAX: usize = 256;
 /// An entry whose event is neither in the journal nor a dead letter is skipped, because the event has been
 /// discarded. Rejected with `dead_letters_full` if the sink lacks capacity for all the new dead letters.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SettleLetters {
+pub struct SettleDeadLetters {
     /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,
@@ -27,30 +27,30 @@ pub struct SettleLetters {
     pub sink_id: SinkId,
     /// The events to dead-letter, and the results of redriven dead letters.
     #[n(3)]
-    pub report: LetterReport,
+    pub report: DeadLetterReport,
 }
 
 /// Updates to a sink's dead letters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct LetterReport {
+pub struct DeadLetterReport {
     /// Events to dead-letter, ordered by sequence.
     #[n(0)]
-    pub set_aside: Vec<Refused>,
+    pub set_aside: Vec<RejectedEvent>,
     /// Dead letters that have been delivered.
     #[n(1)]
     pub delivered: Vec<u64>,
     /// Dead letters that the destination rejected again.
     #[n(2)]
-    pub refused: Vec<Refused>,
+    pub refused: Vec<RejectedEvent>,
 }
 
-impl LetterReport {
-    pub(super) fn has_answer_headers(&self) -> bool {
+impl DeadLetterReport {
+    pub(super) fn has_response_headers(&self) -> bool {
         self.set_aside.iter().chain(&self.refused).any(|event| event.answer_headers.is_some())
     }
 
     /// Makes the report compatible with a cluster below version 7.
-    pub fn drop_answer_headers(&mut self) {
+    pub fn drop_response_headers(&mut self) {
         for event in self.set_aside.iter_mut().chain(&mut self.refused) {
             event.answer_headers = None;
         }
@@ -59,7 +59,7 @@ impl LetterReport {
 
 /// An event that a destination rejected, or that is blocked by a rejected event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Refused {
+pub struct RejectedEvent {
     /// The event's position in the organization's journal.
     #[n(0)]
     pub sequence: u64,
@@ -71,15 +71,15 @@ pub struct Refused {
     pub answer: String,
     /// The staged event, if it was produced by a content catch-up. Such events are not in the journal.
     #[n(3)]
-    pub staged: Option<StagedLetter>,
+    pub staged: Option<StagedDeadLetter>,
     /// The headers of the last response, for HTTP destinations. Requires cluster version 7.
     #[n(4)]
-    pub answer_headers: Option<Vec<AnswerHeader>>,
+    pub answer_headers: Option<Vec<ResponseHeader>>,
 }
 
 /// A [`crate::record::JournalRow`] of one event, staged by [`super::StagePart`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct StagedLetter {
+pub struct StagedDeadLetter {
     /// The event's formation.
     #[n(0)]
     pub app_id: AppId,
@@ -96,7 +96,7 @@ pub struct StagedLetter {
 
 /// Schedules rejected dead letters for redelivery. Rejected with: `not_found`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RedriveLetters {
+pub struct RedriveDeadLetters {
     /// The organization that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
@@ -105,12 +105,12 @@ pub struct RedriveLetters {
     pub sink_id: SinkId,
     /// Selects the dead letters.
     #[n(2)]
-    pub choice: LetterChoice,
+    pub choice: DeadLetterSelector,
 }
 
 /// Permanently discards dead letters. Rejected with: `not_found`, `invalid_reason`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct DiscardLetters {
+pub struct DiscardDeadLetters {
     /// The organization that owns the sink.
     #[n(0)]
     pub org_id: OrgId,
@@ -119,7 +119,7 @@ pub struct DiscardLetters {
     pub sink_id: SinkId,
     /// Selects the dead letters.
     #[n(2)]
-    pub choice: LetterChoice,
+    pub choice: DeadLetterSelector,
     /// The operator's reason, for the audit log.
     #[n(3)]
     pub reason: String,

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{OrgId, SinkId};
-use crate::record::{Attempt, HaltCause, Trouble};
+use crate::record::{Attempt, HaltCause, DeliveryFailure};
 
 /// Records a sink status update.
 ///
@@ -25,12 +25,12 @@ pub struct ReportSink {
     pub revision: u64,
     /// The status update to record.
     #[n(4)]
-    pub news: SinkNews,
+    pub news: SinkUpdate,
 }
 
 /// A sink status update.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum SinkNews {
+pub enum SinkUpdate {
     /// Events were sent.
     #[n(0)]
     Tried {
@@ -39,7 +39,7 @@ pub enum SinkNews {
         attempts: Vec<Attempt>,
         /// Why deliveries fail; `None` while the destination accepts events.
         #[n(1)]
-        trouble: Option<Trouble>,
+        trouble: Option<DeliveryFailure>,
     },
     /// The sink is about to receive its documents as of this sequence. A later leader must not deliver the
     /// journal's events up to this sequence, because they are older than those documents.

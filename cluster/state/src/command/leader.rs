@@ -77,12 +77,12 @@ pub struct TrimJournal {
     pub through: u64,
 }
 
-/// Maximum number of peers in one [`RememberPeers`]; more are rejected with `too_many_peers`.
+/// Maximum number of peers in one [`RecordPeers`]; more are rejected with `too_many_peers`.
 pub const PEERS_PER_COMMAND_MAX: usize = 64;
 
 /// Records the addresses of mesh nodes, so that the next leader can dial them immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RememberPeers {
+pub struct RecordPeers {
     /// The proposer's fencing token. Commands from a deposed leader are rejected.
     #[n(0)]
     pub fence: Fence,

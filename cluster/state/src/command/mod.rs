@@ -35,10 +35,10 @@ pub use certificate::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
 };
 pub use dead_letter::{
-    DiscardLetters, LetterReport, REPORT_ENTRIES_MAX, RedriveLetters, Refused, SettleLetters,
-    StagedLetter,
+    DiscardDeadLetters, DeadLetterReport, REPORT_ENTRIES_MAX, RedriveDeadLetters, RejectedEvent, SettleDeadLetters,
+    StagedDeadLetter,
 };
-pub use delivery::{ReportSink, SinkNews};
+pub use delivery::{ReportSink, SinkUpdate};
 pub use enrollment::{
     CreateToken, DeleteToken, DenyEnrollment, ReopenEnrollment, RequestEnrollment, RevokeToken,
 };
@@ -50,7 +50,7 @@ pub use journal::{
 };
 pub use leader::{
     ClaimEpoch, CommitCursors, CursorAdvance, Fence, PEERS_PER_COMMAND_MAX, RaiseVersion,
-    RememberPeers, TrimJournal,
+    RecordPeers, TrimJournal,
 };
 pub use membership::{MemberRecord, MembershipChange, RecordMembership};
 pub use organization::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
@@ -60,8 +60,8 @@ pub use sealing::{
     RewrapSecrets, RewrappedRow,
 };
 pub use settings::{
-    IDEMPOTENCY_RETENTION_MS, InitializeCluster, REFUSALS_PER_COMMAND_MAX, RecordRefusals,
-    RefusalRecord, UpdateSettings,
+    IDEMPOTENCY_RETENTION_MS, InitializeCluster, REJECTIONS_PER_COMMAND_MAX, RecordRejections,
+    RejectionRecord, UpdateSettings,
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
@@ -191,7 +191,7 @@ pub enum Command {
     #[n(10)]
     UpdateSettings(#[n(0)] UpdateSettings),
     #[n(11)]
-    RecordRefusals(#[n(0)] RecordRefusals),
+    RecordRefusals(#[n(0)] RecordRejections),
     #[n(12)]
     IssueCertificate(#[n(0)] IssueCertificate),
     #[n(13)]
@@ -219,9 +219,9 @@ pub enum Command {
     #[n(22)]
     ExportCredentials(#[n(0)] ExportCredentials),
     #[n(23)]
-    RedriveLetters(#[n(0)] RedriveLetters),
+    RedriveLetters(#[n(0)] RedriveDeadLetters),
     #[n(24)]
-    DiscardLetters(#[n(0)] DiscardLetters),
+    DiscardLetters(#[n(0)] DiscardDeadLetters),
     #[n(25)]
     SeekSink(#[n(0)] SeekSink),
     #[n(64)]
@@ -252,13 +252,13 @@ pub enum Command {
     #[n(38)]
     TrimJournal(#[n(0)] TrimJournal),
     #[n(39)]
-    RememberPeers(#[n(0)] RememberPeers),
+    RememberPeers(#[n(0)] RecordPeers),
     #[n(40)]
     RaiseVersion(#[n(0)] RaiseVersion),
     #[n(44)]
     RecordMembership(#[n(0)] RecordMembership),
     #[n(45)]
-    SettleLetters(#[n(0)] SettleLetters),
+    SettleLetters(#[n(0)] SettleDeadLetters),
     #[n(46)]
     ReportSink(#[n(0)] ReportSink),
     #[n(60)]

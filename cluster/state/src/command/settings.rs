@@ -34,22 +34,22 @@ pub struct UpdateSettings {
     pub releases_restored: Option<bool>,
 }
 
-/// Maximum number of rejections in one [`RecordRefusals`]; more are rejected with `too_many_refusals`.
-pub const REFUSALS_PER_COMMAND_MAX: usize = 256;
+/// Maximum number of rejections in one [`RecordRejections`]; more are rejected with `too_many_refusals`.
+pub const REJECTIONS_PER_COMMAND_MAX: usize = 256;
 /// Allowed range for the retention of idempotency records, in ms.
 pub const IDEMPOTENCY_RETENTION_MS: std::ops::RangeInclusive<u64> = 60_000..=86_400_000;
 
 /// Writes the rejections that a node collected over at most one minute to the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RecordRefusals {
+pub struct RecordRejections {
     /// The aggregated rejections, at most 256.
     #[n(0)]
-    pub refusals: Vec<RefusalRecord>,
+    pub refusals: Vec<RejectionRecord>,
 }
 
 /// Rejections of one kind from one source within one minute.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RefusalRecord {
+pub struct RejectionRecord {
     /// The organization whose chain gets the entry, if it exists; otherwise the cluster's chain
     /// does.
     #[n(0)]

@@ -132,7 +132,7 @@ pub fn audit_number_at(
 
 /// Returns the entry that created the organization that currently has this ID. Earlier entries in the chain
 /// belong to a deleted organization with the same ID.
-pub fn founding_entry(reader: &dyn Reader, org: &OrgId) -> Result<Option<AuditEntry>, ReadError> {
+pub fn creation_entry(reader: &dyn Reader, org: &OrgId) -> Result<Option<AuditEntry>, ReadError> {
     let Some(organization) = organization(reader, org)? else { return Ok(None) };
     let later = audit_number_at(reader, Some(org), organization.created_at + 1)?;
     let mut creation = None;
@@ -146,7 +146,7 @@ pub fn founding_entry(reader: &dyn Reader, org: &OrgId) -> Result<Option<AuditEn
 
 /// Returns the organizations that have a chain, deleted ones included. For background work only.
 pub fn audited_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
-    let (mut found, (start, end)) = (Vec::new(), keys::whole_space());
+    let (mut found, (start, end)) = (Vec::new(), keys::full_range());
     // Counters outlive their organization, as its chain does.
     reader.scan(Space::OrganizationCounters, &start, &end, false, &mut |key, _| {
         found.extend(keys::organization_id(key));

@@ -1,45 +1,45 @@
 //! Reads of dead letters.
 
-use super::{JournalledEvent, record, records};
+use super::{JournaledEvent, record, records};
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
 use crate::record::{DeadLetter, JournalRow};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns a sink's dead letter.
-pub fn letter(
+pub fn dead_letter(
     reader: &dyn Reader,
     org: &OrgId,
     sink: &SinkId,
     sequence: u64,
 ) -> Result<Option<DeadLetter>, ReadError> {
-    record(reader, Space::Letter, &keys::letter(org, sink, sequence))
+    record(reader, Space::Letter, &keys::dead_letter(org, sink, sequence))
 }
 
 /// Returns at most `limit` dead letters of a sink, ordered by sequence, starting after `after`.
-pub fn letters(
+pub fn dead_letters(
     reader: &dyn Reader,
     org: &OrgId,
     sink: &SinkId,
     after: Option<u64>,
     limit: usize,
 ) -> Result<Vec<DeadLetter>, ReadError> {
-    let mut range = keys::letter_range(org, sink);
+    let mut range = keys::dead_letter_range(org, sink);
     if let Some(last) = after {
-        range = keys::after(range, &keys::letter(org, sink, last));
+        range = keys::after(range, &keys::dead_letter(org, sink, last));
     }
     records(reader, Space::Letter, &range, limit)
 }
 
 /// Returns the event of a dead letter.
-pub fn letter_event(
+pub fn dead_letter_event(
     reader: &dyn Reader,
     org: &OrgId,
     sink: &SinkId,
     sequence: u64,
-) -> Result<Option<JournalledEvent>, ReadError> {
+) -> Result<Option<JournaledEvent>, ReadError> {
     let row: Option<JournalRow> =
-        record(reader, Space::LetterEvent, &keys::letter(org, sink, sequence))?;
+        record(reader, Space::LetterEvent, &keys::dead_letter(org, sink, sequence))?;
     let event = row.and_then(|row| row.into_events(org, sequence).next());
-    Ok(event.map(|(sequence, event)| JournalledEvent { sequence, event }))
+    Ok(event.map(|(sequence, event)| JournaledEvent { sequence, event }))
 }

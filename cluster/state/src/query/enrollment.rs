@@ -65,7 +65,7 @@ pub fn certificates_expiring(
 /// Reads every formation that has ever certified a key, and every counted row. Meant for metrics,
 /// not for requests.
 pub fn count_expiring(reader: &dyn Reader, from: u64, until: u64) -> Result<u64, ReadError> {
-    let (start, end) = keys::whole_space();
+    let (start, end) = keys::full_range();
     let mut formations = Vec::new();
     reader.scan(Space::EnrollmentCounters, &start, &end, false, &mut |key, _| {
         formations.extend(keys::formation_of(key));

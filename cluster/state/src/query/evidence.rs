@@ -3,7 +3,7 @@
 use super::{audit_entry, node_of_key, record, records, token};
 use crate::ids::OrgId;
 use crate::keys;
-use crate::record::{AuditEntry, AuditMark, Certificate, Forwarding, Grounds, SealedSecret};
+use crate::record::{AuditEntry, AuditMark, Certificate, Forwarding, AdmissionBasis, SealedSecret};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns the number of the entry that a mark points to.
@@ -35,13 +35,13 @@ pub fn admitted_by(
 ) -> Result<Option<String>, ReadError> {
     let Certificate { org_id: org, app_id: app, .. } = certificate;
     Ok(match &certificate.grounds {
-        Grounds::Request | Grounds::Operator | Grounds::Provider(_) => {
+        AdmissionBasis::Request | AdmissionBasis::Operator | AdmissionBasis::Provider(_) => {
             Some(requested_by.to_owned())
         }
-        Grounds::Token(id) => token(reader, org, id)?.map(|token| token.created_by),
-        Grounds::Open => marked_entry(reader, Some(org), AuditMark::Policy(app))?
+        AdmissionBasis::Token(id) => token(reader, org, id)?.map(|token| token.created_by),
+        AdmissionBasis::Open => marked_entry(reader, Some(org), AuditMark::Policy(app))?
             .map(|entry| entry.actor.principal),
-        Grounds::Delegate(key) => {
+        AdmissionBasis::Delegate(key) => {
             let Some(delegate) = node_of_key(reader, org, app, key)? else { return Ok(None) };
             let entry = marked_entry(reader, Some(org), AuditMark::Admission(app, &delegate))?;
             entry.and_then(|entry| entry.detail("admitted_by").map(str::to_owned))
@@ -64,7 +64,7 @@ pub fn forwarding(
 
 /// Returns the audit forwarding configurations of all owners.
 pub fn forwardings(reader: &dyn Reader) -> Result<Vec<Forwarding>, ReadError> {
-    records(reader, Space::Forwarding, &keys::whole_space(), usize::MAX)
+    records(reader, Space::Forwarding, &keys::full_range(), usize::MAX)
 }
 
 /// Returns the encrypted credentials for audit forwarding.

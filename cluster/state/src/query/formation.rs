@@ -34,7 +34,7 @@ pub fn formations(
 /// Returns the active formations of all organizations, which the leader observes.
 pub fn active_formations(reader: &dyn Reader) -> Result<Vec<Formation>, ReadError> {
     let mut active = Vec::new();
-    let range = keys::whole_space();
+    let range = keys::full_range();
     scan_records(reader, Space::Formation, &range, false, &mut |_, formation: Formation| {
         if formation.status == FormationStatus::Active {
             active.push(formation);

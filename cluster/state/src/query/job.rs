@@ -1,9 +1,9 @@
 //! Reads of jobs.
 
-use super::{letters, record, records, scan_records, sink};
+use super::{dead_letters, record, records, scan_records, sink};
 use crate::ids::OrgId;
 use crate::keys;
-use crate::record::{DeadLetter, Job, JobProgress, JobState, JobTask, LetterState};
+use crate::record::{DeadLetter, Job, JobProgress, JobState, JobTask, DeadLetterState};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns a job as it is stored.
@@ -23,7 +23,7 @@ pub fn jobs(reader: &dyn Reader, owner: Option<&OrgId>) -> Result<Vec<Job>, Read
 /// Returns the running jobs of all owners. Reads every job, so it is for background work only.
 pub fn running_jobs(reader: &dyn Reader) -> Result<Vec<Job>, ReadError> {
     let mut running = Vec::new();
-    scan_records(reader, Space::Job, &keys::whole_space(), false, &mut |_, job: Job| {
+    scan_records(reader, Space::Job, &keys::full_range(), false, &mut |_, job: Job| {
         running.extend(job.finished_at.is_none().then_some(job));
         true
     })?;
@@ -31,11 +31,11 @@ pub fn running_jobs(reader: &dyn Reader) -> Result<Vec<Job>, ReadError> {
 }
 
 /// Returns the dead letters of a running redrive that are neither delivered nor discarded.
-pub fn letters_of_job(reader: &dyn Reader, job: &Job) -> Result<Vec<DeadLetter>, ReadError> {
+pub fn dead_letters_of_job(reader: &dyn Reader, job: &Job) -> Result<Vec<DeadLetter>, ReadError> {
     let (Some(org), JobTask::Redrive { sink_id, sequences }) = (&job.org_id, &job.task) else {
         return Ok(Vec::new());
     };
-    let mut left = letters(reader, org, sink_id, None, usize::MAX)?;
+    let mut left = dead_letters(reader, org, sink_id, None, usize::MAX)?;
     left.retain(|letter| sequences.binary_search(&letter.sequence).is_ok());
     Ok(left)
 }
@@ -51,9 +51,9 @@ pub fn job_progress(reader: &dyn Reader, job: &Job) -> Result<JobProgress, ReadE
     if sink(reader, org, sink_id)?.is_none() {
         return Ok(JobProgress { state: JobState::Cancelled, ..JobProgress::default() });
     }
-    let left = letters_of_job(reader, job)?;
+    let left = dead_letters_of_job(reader, job)?;
     let refused: Vec<_> =
-        left.iter().filter(|letter| letter.state == LetterState::Refused).collect();
+        left.iter().filter(|letter| letter.state == DeadLetterState::Refused).collect();
     let state = match left.len() {
         0 => JobState::Done,
         left if left == refused.len() => JobState::Failed,

@@ -19,7 +19,7 @@ pub struct JournalBounds {
 
 /// An event with its sequence in the organization's journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JournalledEvent {
+pub struct JournaledEvent {
     /// The event's position in the organization's journal.
     pub sequence: u64,
     /// The event as the journal stores it.
@@ -40,7 +40,7 @@ pub fn journal_bounds(reader: &dyn Reader, org: &OrgId) -> Result<JournalBounds,
 /// returned.
 pub fn journal_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadError> {
     let mut found = Vec::new();
-    let (mut start, end) = keys::whole_space();
+    let (mut start, end) = keys::full_range();
     loop {
         let mut first = None;
         reader.scan(Space::Journal, &start, &end, false, &mut |key, _| {
@@ -85,8 +85,8 @@ pub fn journal_events(
     after: u64,
     events_max: usize,
     bytes_max: usize,
-) -> Result<Vec<JournalledEvent>, ReadError> {
-    let mut found: Vec<JournalledEvent> = Vec::new();
+) -> Result<Vec<JournaledEvent>, ReadError> {
+    let mut found: Vec<JournaledEvent> = Vec::new();
     let Some(from) = after.checked_add(1).filter(|_| events_max > 0) else {
         return Ok(found);
     };
@@ -99,7 +99,7 @@ pub fn journal_events(
             if found.len() >= events_max || (bytes > bytes_max && !found.is_empty()) {
                 return false;
             }
-            found.push(JournalledEvent { sequence, event });
+            found.push(JournaledEvent { sequence, event });
         }
         found.len() < events_max && bytes < bytes_max
     })?;

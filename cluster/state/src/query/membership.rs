@@ -14,7 +14,7 @@ pub fn removed_node(reader: &dyn Reader, node: NodeId) -> Result<Option<RemovedN
 
 /// Returns all removed nodes in the order of their IDs.
 pub fn removed_nodes(reader: &dyn Reader) -> Result<Vec<RemovedNode>, ReadError> {
-    let (start, end) = keys::whole_space();
+    let (start, end) = keys::full_range();
     let mut found = Vec::new();
     let mut fault = None;
     reader.scan(Space::RemovedNode, &start, &end, false, &mut |_, value| {

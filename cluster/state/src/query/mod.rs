@@ -28,10 +28,10 @@ pub use access::{
 };
 pub use audit::{
     AuditFault, AuditVerdict, audit_entries, audit_entry, audit_head, audit_number_at,
-    audited_organizations, founding_entry, scan_audit, verify_audit,
+    audited_organizations, creation_entry, scan_audit, verify_audit,
 };
 pub use cluster::{clock, epoch, idempotency_record, is_initialized, origin, settings};
-pub use dead_letter::{letter, letter_event, letters};
+pub use dead_letter::{dead_letter, dead_letter_event, dead_letters};
 pub use document::{
     DocumentContent, arrival, change_hashes, device_name, document, document_content, documents,
     documents_changed_after, has_change, scan_documents,
@@ -48,9 +48,9 @@ pub use evidence::{
 pub use formation::{
     active_formations, formation, formations, genesis, mesh_id_owner, peer, peers,
 };
-pub use job::{job, job_progress, jobs, letters_of_job, running_jobs};
+pub use job::{job, job_progress, jobs, dead_letters_of_job, running_jobs};
 pub use journal::{
-    JournalBounds, JournalledEvent, journal_bounds, journal_events, journal_organizations,
+    JournalBounds, JournaledEvent, journal_bounds, journal_events, journal_organizations,
     journal_row, observed_after, sequence_at,
 };
 pub use membership::{removed_node, removed_nodes};

@@ -30,7 +30,7 @@ pub fn organizations(
     after: Option<&OrgId>,
     limit: usize,
 ) -> Result<Vec<Organization>, ReadError> {
-    let mut range = keys::whole_space();
+    let mut range = keys::full_range();
     if let Some(last) = after {
         range = keys::after(range, &keys::organization(last));
     }

@@ -26,7 +26,7 @@ impl SealedRow {
 
 /// Returns the keys that each node can use, ordered by node ID. Includes removed nodes.
 pub fn node_keys(reader: &dyn Reader) -> Result<Vec<NodeKeys>, ReadError> {
-    records(reader, Space::NodeKeys, &keys::whole_space(), usize::MAX)
+    records(reader, Space::NodeKeys, &keys::full_range(), usize::MAX)
 }
 
 /// Returns the latest rewrap, or `None` if there has never been one.
@@ -42,7 +42,7 @@ pub fn scan_sealed(
 ) -> Result<(), ReadError> {
     let mut should_continue = true;
     for &space in SEALED {
-        let mut range = keys::whole_space();
+        let mut range = keys::full_range();
         match after.split_first() {
             Some((&byte, _)) if space.byte() < byte => continue,
             Some((&byte, key)) if space.byte() == byte => range = keys::after(range, key),

@@ -27,7 +27,7 @@ pub fn sinks(
 
 /// Returns all sinks of all organizations, including disabled sinks.
 pub fn all_sinks(reader: &dyn Reader) -> Result<Vec<Sink>, ReadError> {
-    records(reader, Space::Sink, &keys::whole_space(), usize::MAX)
+    records(reader, Space::Sink, &keys::full_range(), usize::MAX)
 }
 
 /// Returns a sink's encrypted credentials, `None` if it has none.

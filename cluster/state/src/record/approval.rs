@@ -11,7 +11,7 @@ pub const APPROVALS_MAX: usize = 100;
 
 /// An action that requires two people if the organization has enabled the two-person rule.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum GuardedAct {
+pub enum GuardedAction {
     /// Deleting the organization.
     #[n(0)]
     DeleteOrganization,
@@ -33,7 +33,7 @@ pub enum GuardedAct {
     LiftRule,
 }
 
-impl GuardedAct {
+impl GuardedAction {
     /// Returns the formation that the action is scoped to.
     pub fn formation(&self) -> Option<&AppId> {
         match self {
@@ -44,7 +44,7 @@ impl GuardedAct {
 }
 
 // This text is stored in audit entries, so changing it requires a new cluster version.
-impl std::fmt::Display for GuardedAct {
+impl std::fmt::Display for GuardedAction {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::DeleteOrganization => f.write_str("deleting the organization"),
@@ -63,7 +63,7 @@ pub struct Approval {
     pub id: ScopedId,
     /// The action to approve.
     #[n(1)]
-    pub act: GuardedAct,
+    pub act: GuardedAction,
     /// The requester's justification.
     #[n(2)]
     pub reason: String,

@@ -10,7 +10,7 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::Voucher;
+use super::Attestation;
 use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey, TokenId};
 
 /// A mesh node's level in the hierarchy. The numbers match the mesh's wire format.
@@ -54,7 +54,7 @@ pub mod permission {
 
 /// Why a certificate was issued.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Grounds {
+pub enum AdmissionBasis {
     /// The formation is open to anyone.
     #[n(0)]
     Open,
@@ -72,19 +72,19 @@ pub enum Grounds {
     Delegate(#[n(0)] PublicKey),
     /// The organization's identity provider authenticated the device.
     #[n(5)]
-    Provider(#[n(0)] Box<Voucher>),
+    Provider(#[n(0)] Box<Attestation>),
 }
 
-impl Grounds {
+impl AdmissionBasis {
     /// Returns the name used in audit entries.
     pub const fn word(&self) -> &'static str {
         match self {
-            Grounds::Open => "open",
-            Grounds::Token(_) => "token",
-            Grounds::Request => "request",
-            Grounds::Operator => "operator",
-            Grounds::Delegate(_) => "delegate",
-            Grounds::Provider(_) => "provider",
+            AdmissionBasis::Open => "open",
+            AdmissionBasis::Token(_) => "token",
+            AdmissionBasis::Request => "request",
+            AdmissionBasis::Operator => "operator",
+            AdmissionBasis::Delegate(_) => "delegate",
+            AdmissionBasis::Provider(_) => "provider",
         }
     }
 }
@@ -127,7 +127,7 @@ pub struct Certificate {
     pub issuer: PublicKey,
     /// The basis on which this key was first certified.
     #[n(11)]
-    pub grounds: Grounds,
+    pub grounds: AdmissionBasis,
     /// The principal that requested this certificate.
     #[n(12)]
     pub issued_by: String,

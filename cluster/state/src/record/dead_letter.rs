@@ -7,11 +7,11 @@ use serde::Serialize;
 use crate::ids::{AppId, DocumentKey, Hash32};
 
 /// Maximum number of dead letters per sink.
-pub const LETTERS_MAX: u64 = 10_000;
+pub const DEAD_LETTERS_MAX: u64 = 10_000;
 /// Maximum total size in bytes of a sink's dead-lettered events. A single larger event is still kept.
-pub const LETTER_BYTES_MAX: u64 = 64 << 20;
+pub const DEAD_LETTER_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of bytes retained from a destination's response.
-pub const ANSWER_BYTES_MAX: usize = 1024;
+pub const RESPONSE_BYTES_MAX: usize = 1024;
 /// Maximum number of headers retained from a destination's response.
 const RESPONSE_HEADERS_MAX: usize = 24;
 /// Maximum combined size in bytes of the retained header names and values.
@@ -34,11 +34,11 @@ pub struct DeadLetter {
     pub event_id: Hash32,
     /// Whether the dead letter awaits an operator or is due for delivery.
     #[n(4)]
-    pub state: LetterState,
+    pub state: DeadLetterState,
     /// Delivery attempts so far; 0 if the event is only blocked by another.
     #[n(5)]
     pub attempts: u32,
-    /// The destination's last response, at most [`ANSWER_BYTES_MAX`].
+    /// The destination's last response, at most [`RESPONSE_BYTES_MAX`].
     #[n(6)]
     pub answer: String,
     /// When the event was dead-lettered, in Unix ms.
@@ -52,12 +52,12 @@ pub struct DeadLetter {
     pub bytes: u64,
     /// The headers of the last response, for HTTP destinations. Since cluster version 7.
     #[n(10)]
-    pub answer_headers: Option<Vec<AnswerHeader>>,
+    pub answer_headers: Option<Vec<ResponseHeader>>,
 }
 
 /// A header of the HTTP response with which a destination rejected an event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AnswerHeader {
+pub struct ResponseHeader {
     /// The header's name, in lower case.
     #[n(0)]
     pub name: String,
@@ -66,7 +66,7 @@ pub struct AnswerHeader {
     pub value: Option<String>,
 }
 
-impl AnswerHeader {
+impl ResponseHeader {
     /// Keeps the first headers that fit into a dead letter. A header that is too long is skipped.
     pub fn bounded(headers: Vec<Self>) -> Vec<Self> {
         let mut room = RESPONSE_HEADER_BYTES_MAX;
@@ -83,7 +83,7 @@ impl AnswerHeader {
 /// The delivery state of a dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum LetterState {
+pub enum DeadLetterState {
     /// The destination rejected the event, which stays until an operator redrives or discards it.
     #[n(0)]
     Refused,
@@ -94,7 +94,7 @@ pub enum LetterState {
 
 /// How many dead letters a sink has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize)]
-pub struct LetterCount {
+pub struct DeadLetterCount {
     /// The number of dead letters, both rejected and due.
     #[n(0)]
     pub letters: u64,
@@ -103,17 +103,17 @@ pub struct LetterCount {
     pub bytes: u64,
 }
 
-impl LetterCount {
+impl DeadLetterCount {
     /// Whether another dead letter of this size fits within the limits.
     pub fn has_room(self, bytes: u64) -> bool {
         self.letters == 0
-            || (self.letters < LETTERS_MAX && self.bytes.saturating_add(bytes) <= LETTER_BYTES_MAX)
+            || (self.letters < DEAD_LETTERS_MAX && self.bytes.saturating_add(bytes) <= DEAD_LETTER_BYTES_MAX)
     }
 }
 
 /// Selects the dead letters of a sink that match every field that is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct LetterChoice {
+pub struct DeadLetterSelector {
     /// Only dead letters with these sequences; empty matches all.
     #[n(0)]
     pub sequences: Vec<u64>,
@@ -134,7 +134,7 @@ pub struct LetterChoice {
     pub until: Option<u64>,
 }
 
-impl LetterChoice {
+impl DeadLetterSelector {
     /// Whether a dead letter matches the selection.
     pub fn matches(&self, letter: &DeadLetter) -> bool {
         (self.sequences.is_empty() || self.sequences.contains(&letter.sequence))

@@ -53,7 +53,7 @@ impl HaltCause {
 
 /// An ongoing delivery failure.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
-pub struct Trouble {
+pub struct DeliveryFailure {
     /// Unix time in ms of the first failure after the last success.
     #[n(0)]
     pub since: u64,

@@ -26,10 +26,10 @@ mod sealing;
 mod secret;
 mod sink;
 
-pub use approval::{APPROVAL_LIFE_MS, APPROVALS_MAX, Approval, GuardedAct};
+pub use approval::{APPROVAL_LIFE_MS, APPROVALS_MAX, Approval, GuardedAction};
 pub use audit::{AuditAction, AuditDetail, AuditEntry, AuditHead, AuditMark};
 pub use certificate::{
-    CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate, Grounds, REASON_BYTES_MAX,
+    CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate, AdmissionBasis, REASON_BYTES_MAX,
     Revocation, Tier, permission, renew_after,
 };
 pub use checkpoint::Checkpoint;
@@ -41,10 +41,10 @@ pub use credential::{
     Session, TimedHash,
 };
 pub use dead_letter::{
-    ANSWER_BYTES_MAX, AnswerHeader, DeadLetter, LETTER_BYTES_MAX, LETTERS_MAX, LetterChoice,
-    LetterCount, LetterState,
+    RESPONSE_BYTES_MAX, ResponseHeader, DeadLetter, DEAD_LETTER_BYTES_MAX, DEAD_LETTERS_MAX, DeadLetterSelector,
+    DeadLetterCount, DeadLetterState,
 };
-pub use delivery::{ATTEMPTS_KEPT, Attempt, Halt, HaltCause, SinkHistory, Trouble};
+pub use delivery::{ATTEMPTS_KEPT, Attempt, Halt, HaltCause, SinkHistory, DeliveryFailure};
 pub use divergence::{
     ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
 };
@@ -75,8 +75,8 @@ pub use role::{
     is_plain_name,
 };
 pub use rule::{
-    AdmissionRule, Allowance, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,
-    Voucher,
+    AdmissionRule, RuleGrant, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,
+    Attestation,
 };
 pub use sealing::{KeyRewrap, NodeKeys};
 pub use secret::SealedSecret;

@@ -47,7 +47,7 @@ pub struct RuleTerms {
     pub condition: String,
     /// What a matching device is granted; `None` denies the device.
     #[n(5)]
-    pub allows: Option<Allowance>,
+    pub allows: Option<RuleGrant>,
 }
 
 impl RuleTerms {
@@ -64,7 +64,7 @@ impl RuleTerms {
 
 /// What an admission rule grants a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Allowance {
+pub struct RuleGrant {
     /// The device's level in the mesh's hierarchy.
     #[n(0)]
     pub tier: Tier,
@@ -78,7 +78,7 @@ pub struct Allowance {
 
 /// The identity and rule that admitted a device. The credential and its claims aren't stored.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Voucher {
+pub struct Attestation {
     /// The organization's provider that issued the credential.
     #[n(0)]
     pub idp_id: String,

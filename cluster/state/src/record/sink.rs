@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::{EventKind, Halt, LastChange, LetterCount, Trouble};
+use super::{EventKind, Halt, LastChange, DeadLetterCount, DeliveryFailure};
 use crate::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 
 /// Maximum number of acknowledged ranges above the watermark that a cursor holds.
@@ -13,7 +13,7 @@ pub const CURSOR_RANGES_MAX: usize = 256;
 pub const FILTER_ENTRIES_MAX: usize = 256;
 /// Maximum size in bytes of a sink's URL or subject prefix; more are rejected with `invalid_sink_type`.
 pub const SINK_TEXT_BYTES_MAX: usize = 2048;
-/// Maximum size in bytes of the settings in [`SinkKind::Described`]; more are rejected with
+/// Maximum size in bytes of the settings in [`SinkKind::StoredProvider`]; more are rejected with
 /// `invalid_sink_type`.
 pub const SINK_SETTINGS_BYTES_MAX: usize = 16 << 10;
 
@@ -195,7 +195,7 @@ pub struct Cursor {
     pub updated_at: u64,
     /// The count of the sink's dead letters; `None` if there are none. Since version 6.
     #[n(4)]
-    pub letters: Option<LetterCount>,
+    pub letters: Option<DeadLetterCount>,
     /// The first and last sequence of the events trimmed during the sink's last halt. The sink received the
     /// documents' content instead of these events. Since version 6.
     #[n(5)]
@@ -209,7 +209,7 @@ pub struct Cursor {
     pub round: Option<u64>,
     /// The ongoing delivery failure, as last reported by the leader. Since version 6.
     #[n(8)]
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<DeliveryFailure>,
 }
 
 impl Cursor {

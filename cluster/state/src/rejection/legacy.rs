@@ -9,7 +9,7 @@
 
 use super::{Message, RecordKind};
 use crate::ids::{NameError, NodeIdError};
-use crate::record::{EnrollmentPolicy, GrantError, GuardedAct};
+use crate::record::{EnrollmentPolicy, GrantError, GuardedAction};
 
 /// Returns the text that clusters before version 8 store for a message.
 ///
@@ -212,11 +212,11 @@ fn record_noun(kind: RecordKind) -> &'static str {
     }
 }
 
-fn guarded_action(action: &GuardedAct) -> String {
+fn guarded_action(action: &GuardedAction) -> String {
     match action {
-        GuardedAct::DeleteOrganization => "deleting the organization".to_owned(),
-        GuardedAct::ExportCredentials(app) => format!("showing the mesh credentials of {app}"),
-        GuardedAct::EjectNode { app_id, node_id } => format!("ejecting {node_id} from {app_id}"),
-        GuardedAct::LiftRule => "switching the two-person rule off".to_owned(),
+        GuardedAction::DeleteOrganization => "deleting the organization".to_owned(),
+        GuardedAction::ExportCredentials(app) => format!("showing the mesh credentials of {app}"),
+        GuardedAction::EjectNode { app_id, node_id } => format!("ejecting {node_id} from {app_id}"),
+        GuardedAction::LiftRule => "switching the two-person rule off".to_owned(),
     }
 }

@@ -10,8 +10,8 @@ use crate::ids::{
     AppId, DocumentKey, Hash32, MeshNodeId, NameError, NodeId, NodeIdError, OrgId, PublicKey,
     ScopedId, SinkId,
 };
-use crate::outcome::{RefusalKind, code};
-use crate::record::{EnrollmentPolicy, GrantError, GuardedAct};
+use crate::outcome::{RejectionKind, code};
+use crate::record::{EnrollmentPolicy, GrantError, GuardedAction};
 
 /// Defines [`Message`] from rows of the form `number Name { index parameter: Type, … } => kind, code;`.
 macro_rules! messages {
@@ -34,7 +34,7 @@ macro_rules! messages {
             pub const NAMES: &'static [&'static str] = &[$(stringify!($name),)*];
 
             /// Returns the category of the rejection.
-            pub fn kind(&self) -> RefusalKind {
+            pub fn kind(&self) -> RejectionKind {
                 match self { $(Self::$name { .. } => RefusalKind::$kind,)* }
             }
 
@@ -157,7 +157,7 @@ messages! {
     89 ProviderSecretChanged => Conflict, RECORD_VERSION_CONFLICT;
     90 EnabledProviderNotFound { 0 id: ScopedId } => NotFound, NOT_FOUND;
     91 CredentialUsed => Conflict, PROOF_USED;
-    92 ApprovalRequired { 0 org: OrgId, 1 action: GuardedAct } => Conflict, APPROVAL_REQUIRED;
+    92 ApprovalRequired { 0 org: OrgId, 1 action: GuardedAction } => Conflict, APPROVAL_REQUIRED;
     93 ApprovalReasonLength => Invalid, INVALID_REASON;
     94 OpenApprovalNotFound { 0 id: String } => NotFound, NOT_FOUND;
     95 SelfApproval => Conflict, OWN_REQUEST;

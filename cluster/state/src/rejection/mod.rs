@@ -34,16 +34,16 @@ use minicbor::{Decode, Encode};
 
 use crate::codec::{self, DecodeError};
 use crate::command::MESSAGE_IDS_FROM;
-use crate::outcome::{Outcome, Refusal, RefusalKind};
+use crate::outcome::{Outcome, Rejection, RejectionKind};
 
 /// A rejection as an idempotency record stores it.
 ///
-/// The encoding is that of a [`Refusal`] with one field appended. Without a message the two are identical,
-/// and a reader that expects a `Refusal` skips the message.
+/// The encoding is that of a [`Rejection`] with one field appended. Without a message the two are identical,
+/// and a reader that expects a `Rejection` skips the message.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Rejection {
+pub struct StoredRejection {
     #[n(0)]
-    kind: RefusalKind,
+    kind: RejectionKind,
     #[n(1)]
     code: String,
     /// The text, if stored before cluster version 8; otherwise empty.
@@ -54,14 +54,14 @@ pub struct Rejection {
     message: Option<Box<Message>>,
 }
 
-impl From<Message> for Rejection {
+impl From<Message> for StoredRejection {
     fn from(message: Message) -> Self {
         let (kind, code) = (message.kind(), message.code().to_owned());
         Self { kind, code, legacy_text: String::new(), message: Some(Box::new(message)) }
     }
 }
 
-impl Rejection {
+impl StoredRejection {
     /// Returns the form in which a cluster of this version stores the rejection.
     #[must_use]
     pub fn for_version(self, version: u16) -> Self {
@@ -74,13 +74,13 @@ impl Rejection {
     }
 
     /// Returns the rejection for the caller, with its text.
-    pub fn render(self) -> Refusal {
+    pub fn render(self) -> Rejection {
         let detail = self.message.as_deref().map_or(self.legacy_text, text::render);
-        Refusal { kind: self.kind, code: self.code, detail }
+        Rejection { kind: self.kind, code: self.code, detail }
     }
 
     /// Returns the category.
-    pub(crate) fn kind(&self) -> RefusalKind {
+    pub(crate) fn kind(&self) -> RejectionKind {
         self.kind
     }
 
@@ -90,15 +90,15 @@ impl Rejection {
     }
 }
 
-/// The result of a command before any text is rendered. The outcome is never [`Outcome::Refused`].
-pub(crate) type Verdict = Result<Outcome, Rejection>;
+/// The result of a command before any text is rendered. The outcome is never [`Outcome::RejectedEvent`].
+pub(crate) type Verdict = Result<Outcome, StoredRejection>;
 
-/// Encodes a rejection under the variant number of [`Outcome::Refused`], so that every stored result can be
+/// Encodes a rejection under the variant number of [`Outcome::RejectedEvent`], so that every stored result can be
 /// decoded as an [`Outcome`].
 #[derive(Encode, Decode)]
 enum StoredOutcome {
     #[n(6)]
-    Rejected(#[n(0)] Rejection),
+    Rejected(#[n(0)] StoredRejection),
 }
 
 /// Encodes a result for [`crate::record::IdempotencyRecord::outcome`].

@@ -5,14 +5,14 @@
 use super::{Message, RecordKind};
 use crate::command::{
     IDEMPOTENCY_KEY_BYTES_MAX, IDEMPOTENCY_RETENTION_MS, PART_BYTES_MAX, PEERS_PER_COMMAND_MAX,
-    REFUSALS_PER_COMMAND_MAX, REWRAP_ROWS_PER_SECOND, STAGED_BYTES_MAX, STAGED_PARTS_MAX,
+    REJECTIONS_PER_COMMAND_MAX, REWRAP_ROWS_PER_SECOND, STAGED_BYTES_MAX, STAGED_PARTS_MAX,
 };
 use crate::ids::{
     DISPLAY_NAME_BYTES_MAX, DOCUMENT_KEY_BYTES_MAX, GENERATED_ID_BYTES_MAX, NAME_BYTES_MAX,
 };
 use crate::query::Scoped;
 use crate::record::{
-    AdmissionRule, ApiToken, Approval, CERTIFICATE_BYTES_MAX, FILTER_ENTRIES_MAX, GuardedAct,
+    AdmissionRule, ApiToken, Approval, CERTIFICATE_BYTES_MAX, FILTER_ENTRIES_MAX, GuardedAction,
     PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX, PROVIDER_SETTINGS_BYTES_MAX, Provider,
     REASON_BYTES_MAX, REQUESTS_PER_FORMATION_MAX, REQUESTS_PER_SOURCE_MAX,
     RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RoleBinding, SINK_SETTINGS_BYTES_MAX,
@@ -230,7 +230,7 @@ pub(super) fn render(message: &Message) -> String {
 
         // Audit log and jobs
         TooManyRejections { count } =>
-            "a command can record at most {REFUSALS_PER_COMMAND_MAX} rejections, not {count}";
+            "a command can record at most {REJECTIONS_PER_COMMAND_MAX} rejections, not {count}";
         AuditEntryNotFound { number, hash } => "there is no audit entry {number} with hash {hash}";
         CheckpointKeyExists =>
             "another node has just created the checkpoint signing key; try again";
@@ -297,11 +297,11 @@ fn noun(kind: RecordKind) -> &'static str {
 }
 
 /// Describes an action. Its `Display` text isn't used, because that is stored in audit entries.
-fn guarded_action(action: &GuardedAct) -> String {
+fn guarded_action(action: &GuardedAction) -> String {
     match action {
-        GuardedAct::DeleteOrganization => "deleting the organization".to_owned(),
-        GuardedAct::ExportCredentials(app) => format!("exporting the mesh credentials of {app}"),
-        GuardedAct::EjectNode { app_id, node_id } => format!("ejecting {node_id} from {app_id}"),
-        GuardedAct::LiftRule => "disabling the two-person rule".to_owned(),
+        GuardedAction::DeleteOrganization => "deleting the organization".to_owned(),
+        GuardedAction::ExportCredentials(app) => format!("exporting the mesh credentials of {app}"),
+        GuardedAction::EjectNode { app_id, node_id } => format!("ejecting {node_id} from {app_id}"),
+        GuardedAction::LiftRule => "disabling the two-person rule".to_owned(),
     }
 }

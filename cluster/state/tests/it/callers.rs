@@ -46,7 +46,7 @@ fn sign_in(number: usize, proof_until: Option<u64>) -> ChangeAccess {
     })
 }
 
-fn request_approval(act: GuardedAct) -> ChangeAccess {
+fn request_approval(act: GuardedAction) -> ChangeAccess {
     ChangeAccess::RequestApproval { id: id("acme:A"), act, reason: "why".into() }
 }
 
@@ -86,7 +86,7 @@ pub(crate) fn story() -> Vec<ChangeAccess> {
         ChangeAccess::NoteTokenUse(id("acme:T")),
         ChangeAccess::NoteSessionUse(session_id(0)),
         rule(false),
-        request_approval(GuardedAct::LiftRule),
+        request_approval(GuardedAction::LiftRule),
         ChangeAccess::Approve(id("acme:A")),
         ChangeAccess::DeleteApproval(id("acme:A")),
         ChangeAccess::EndSession(session_id(0)),
@@ -236,14 +236,14 @@ fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action(
         subject: None,
     };
     let actions = [
-        (GuardedAct::DeleteOrganization, make::delete_organization("acme"), "done"),
-        (GuardedAct::ExportCredentials(app_id.clone()), Command::ExportCredentials(export), "done"),
+        (GuardedAction::DeleteOrganization, make::delete_organization("acme"), "done"),
+        (GuardedAction::ExportCredentials(app_id.clone()), Command::ExportCredentials(export), "done"),
         (
-            GuardedAct::EjectNode { app_id, node_id },
+            GuardedAction::EjectNode { app_id, node_id },
             Command::RevokeCertificate(eject),
             code::NOT_FOUND,
         ),
-        (GuardedAct::LiftRule, rule(false).into(), "done"),
+        (GuardedAction::LiftRule, rule(false).into(), "done"),
     ];
     for (act, command, result) in &actions {
         let cluster = &mut prepared();

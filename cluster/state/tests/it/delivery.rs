@@ -15,7 +15,7 @@ fn sink(cluster: &Cluster) -> Sink {
         .expect("the sink")
 }
 
-fn report(cluster: &mut Cluster, news: SinkNews) {
+fn report(cluster: &mut Cluster, news: SinkUpdate) {
     cluster.done(make::report(cluster.fence(), sink(cluster).revision, news));
 }
 
@@ -62,7 +62,7 @@ fn sink_catching_up_by_content_retains_only_the_journal_after_its_documents() {
     assert_eq!(cluster.rejected(make::trim(cluster.fence(), "acme", 10)), code::JOURNAL_IN_USE);
     assert_eq!(changed_after(&cluster, 0, 2), ["8:b", "9:c"]);
     assert_eq!(changed_after(&cluster, 9, 2), ["10:a"]);
-    report(&mut cluster, SinkNews::CatchesUp(10));
+    report(&mut cluster, SinkUpdate::CatchesUp(10));
     cluster.done(make::trim(cluster.fence(), "acme", 10));
 }
 
@@ -86,15 +86,15 @@ fn sink_suspended_at_its_dead_letter_limit_resumes_after_a_discard() {
     let mut cluster = journalled();
     let set_aside = vec![make::refused(1, 1, "no")];
     cluster
-        .done(make::settle(cluster.fence(), LetterReport { set_aside, ..LetterReport::default() }));
+        .done(make::settle(cluster.fence(), DeadLetterReport { set_aside, ..DeadLetterReport::default() }));
     let halt = make::report(
         cluster.fence(),
         sink(&cluster).revision,
-        SinkNews::Halted(HaltCause::LettersFull),
+        SinkUpdate::Halted(HaltCause::LettersFull),
     );
     cluster.done(halt.clone());
     assert!(!sink(&cluster).enabled);
-    cluster.done(make::discard(LetterChoice::default(), "over"));
+    cluster.done(make::discard(DeadLetterSelector::default(), "over"));
     assert_eq!(cluster.rejected(halt), code::PRECONDITION_FAILED, "the report's revision is stale");
     assert_eq!((sink(&cluster).enabled, sink(&cluster).halt), (true, None));
 }
@@ -105,7 +105,7 @@ fn only_the_last_attempts_are_kept() {
     for sequences in [0..70, 70..140] {
         report(
             &mut cluster,
-            SinkNews::Tried { attempts: sequences.map(make::attempt).collect(), trouble: None },
+            SinkUpdate::Tried { attempts: sequences.map(make::attempt).collect(), trouble: None },
         );
     }
     let kept = query::sink_history(&cluster.rows, &org("acme"), &sink_id("S1")).unwrap().attempts;

@@ -117,7 +117,7 @@ fn a_new_organization_inherits_neither_late_reads_nor_forwarding_nor_jobs() {
     cluster.done(late_read);
     assert_eq!(newest(&cluster, None).action, AuditAction::ReadJournal);
     assert_eq!(
-        query::founding_entry(&cluster.rows, &org("acme")).unwrap(),
+        query::creation_entry(&cluster.rows, &org("acme")).unwrap(),
         Some(newest(&cluster, Some("acme")))
     );
     for space in [Space::AuditMark, Space::Forwarding, Space::ForwardingCredentials, Space::Job] {

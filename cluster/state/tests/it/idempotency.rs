@@ -2,9 +2,9 @@
 
 use peat_gateway_state::command::{Idempotency, RaiseVersion};
 use peat_gateway_state::query;
-use peat_gateway_state::rejection::{Message, Rejection};
+use peat_gateway_state::rejection::{Message, StoredRejection};
 use peat_gateway_state::space::Space;
-use peat_gateway_state::{Applied, Command, Envelope, Outcome, Refusal, RefusalKind, codec};
+use peat_gateway_state::{Applied, Command, Envelope, Outcome, Rejection, RejectionKind, codec};
 
 use crate::support::Cluster;
 use crate::support::make;
@@ -62,7 +62,7 @@ fn create_acme(cluster: &mut Cluster, key: &str) -> Applied {
 }
 
 fn already_exists(detail: &str) -> Outcome {
-    Refusal::new(RefusalKind::Conflict, "already_exists", detail).into()
+    Rejection::new(RejectionKind::Conflict, "already_exists", detail).into()
 }
 
 fn stored_outcome(cluster: &Cluster, key: &str) -> Vec<u8> {
@@ -84,8 +84,8 @@ fn version_8_stores_the_message_and_no_text() {
     let mut cluster = Cluster::with_acme_at(8);
     assert_eq!(create_acme(&mut cluster, "k").outcome, already_exists(CURRENT_TEXT));
     let stored = stored_outcome(&cluster, "k");
-    let rejection = Rejection::from(Message::OrganizationExists { org: make::org("acme") });
-    // The prefix is the variant `Outcome::Refused` with one field.
+    let rejection = StoredRejection::from(Message::OrganizationExists { org: make::org("acme") });
+    // The prefix is the variant `Outcome::RejectedEvent` with one field.
     assert_eq!(stored, [vec![0x82, 6, 0x81], codec::encode(&rejection)].concat());
     assert!(!stored.contains(&b' '), "{stored:?}");
     assert_eq!(codec::decode_exact::<Outcome>(&stored).unwrap(), already_exists(""));

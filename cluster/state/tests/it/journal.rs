@@ -12,7 +12,7 @@ use crate::support::make::{self, app, doc, hash, org};
 fn sequences(cluster: &Cluster) -> Vec<(u64, String, u64)> {
     let events = query::journal_events(&cluster.rows, &org("acme"), 0, 1000, 1 << 20)
         .expect("rows are read");
-    let summarize = |event: query::JournalledEvent| {
+    let summarize = |event: query::JournaledEvent| {
         (event.sequence, event.event.document.to_string(), event.event.document_sequence)
     };
     events.into_iter().map(summarize).collect()

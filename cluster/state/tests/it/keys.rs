@@ -71,7 +71,7 @@ fn parts_of_keys_are_read_back() {
 
 #[test]
 fn the_whole_space_covers_the_largest_text() {
-    let (start, end) = keys::whole_space();
+    let (start, end) = keys::full_range();
     let largest = keys::organization(&org("\u{10ffff}\u{10ffff}"));
     assert!(start < largest && largest < end);
 }

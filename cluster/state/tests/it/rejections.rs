@@ -7,7 +7,7 @@ use peat_gateway_state::ids::{NodeId, SinkId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::*;
 use peat_gateway_state::space::Space;
-use peat_gateway_state::{Command, Envelope, Outcome, RefusalKind};
+use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind};
 
 use crate::enrollment::rejections as enrollment;
 use crate::support::Cluster;
@@ -16,7 +16,7 @@ use crate::support::make::{self, app, doc, hash, org};
 use RefusalKind::{Conflict, Fenced, Invalid, NotFound, PreconditionFailed, TooMany, Unavailable};
 
 /// An expected rejection, given the state from [`prepared`].
-pub(crate) type Case = (&'static str, RefusalKind, Command);
+pub(crate) type Case = (&'static str, RejectionKind, Command);
 
 /// `acme` with everything at its quota: formation `alpha`, suspended formation `beta`, sink `S1`;
 /// in `alpha` the document `a` with one change and the deleted document `gone`.
@@ -136,7 +136,7 @@ fn requests() -> Vec<Case> {
         ),
         (code::INVALID_SETTINGS, Invalid, retention(59_999)),
         (code::INVALID_SETTINGS, Invalid, retention(86_400_001)),
-        (code::TOO_MANY_REFUSALS, Invalid, make::refusals(&[None; 257])),
+        (code::TOO_MANY_REFUSALS, Invalid, make::rejections(&[None; 257])),
     ];
     for (url, prefix) in [("http://x", "p"), ("", ""), ("", "a..b"), ("nats://x", "a.*")] {
         let (url, subject_prefix) = (url.into(), prefix.into());

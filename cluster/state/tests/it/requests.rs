@@ -27,7 +27,7 @@ fn every_request_has_one_entry_in_the_chain_of_its_organization() {
     cluster.done(make::delete_organization("acme"));
     cluster.rejected(make::delete_organization("acme"));
     cluster.done(make::create_organization("acme"));
-    cluster.done(make::refusals(&[Some("acme"), None, Some("ghost")]));
+    cluster.done(make::rejections(&[Some("acme"), None, Some("ghost")]));
 
     let done = |action| (action, "done".to_owned(), 1);
     let refused = |action, code: &str| (action, code.to_owned(), 1);
@@ -261,7 +261,7 @@ fn effects_report_only_what_changed() {
     assert_eq!(effects(cluster.done(commit(1))), (false, false, true));
     assert_eq!(effects(cluster.done(commit(0))), (false, false, false));
     assert_eq!(effects(cluster.done(make::trim(fence, "acme", 1))), (false, false, false));
-    assert_eq!(effects(cluster.done(make::refusals(&[None]))), (false, false, false));
+    assert_eq!(effects(cluster.done(make::rejections(&[None]))), (false, false, false));
     assert_eq!(effects(cluster.claim()), (false, false, false));
     assert_eq!(effects(cluster.initialize()), (false, false, false));
 }

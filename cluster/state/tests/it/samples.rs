@@ -9,8 +9,8 @@ use crate::golden::{change, enrollment_commands, filter, kinds};
 use crate::support::make::{self, app, doc, hash, org, sink_id};
 
 /// A dead-letter selection with every field set.
-pub(crate) fn choice() -> LetterChoice {
-    LetterChoice {
+pub(crate) fn choice() -> DeadLetterSelector {
+    DeadLetterSelector {
         sequences: vec![7, 300],
         app_id: Some(app("alpha")),
         document: Some(doc("notes:1")),
@@ -24,7 +24,7 @@ pub(crate) fn choice() -> LetterChoice {
 pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
     let (org_id, app_id, document) = (org("acme"), app("alpha"), doc("notes:1"));
     let expected_revision = Some(3);
-    let refusals = vec![RefusalRecord {
+    let refusals = vec![RejectionRecord {
         org_id: Some(org("acme")),
         actor: make::actor("nobody"),
         target: "GET /orgs".into(),
@@ -139,14 +139,14 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
         ),
         ("ReopenEnrollment", crate::support::enroll::reopen("acme", "alpha", 1)),
         ("SeekSink", make::seek(SeekTarget::Start(SinkStart::Earliest))),
-        ("ReportSink", make::report(fence, 5, SinkNews::CatchesUp(300))),
+        ("ReportSink", make::report(fence, 5, SinkUpdate::CatchesUp(300))),
         ("RedriveLetters", make::redrive(choice())),
         ("DiscardLetters", make::discard(choice(), "the unit is gone")),
         (
             "SettleLetters",
             make::settle(
                 fence,
-                LetterReport {
+                DeadLetterReport {
                     set_aside: vec![make::refused(300, 1, "400: no such unit")],
                     delivered: vec![4, 500],
                     refused: vec![make::refused(7, 2, "")],
@@ -184,7 +184,7 @@ pub(crate) fn commands(fence: Fence) -> Vec<(&'static str, Command)> {
                 ..UpdateSettings::default()
             }),
         ),
-        ("RecordRefusals", Command::RecordRefusals(RecordRefusals { refusals })),
+        ("RecordRefusals", Command::RecordRefusals(RecordRejections { refusals })),
         (
             "InitializeCluster",
             Command::InitializeCluster(InitializeCluster {

@@ -7,7 +7,7 @@ use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{AuditAction, ClusterSettings, Peer, PeerDialect};
-use peat_gateway_state::{Command, Envelope, Outcome, RefusalKind, VERSION, codec};
+use peat_gateway_state::{Command, Envelope, Outcome, RejectionKind, VERSION, codec};
 
 use crate::samples;
 use crate::support::Cluster;
@@ -125,7 +125,7 @@ fn command_newer_than_the_cluster_is_rejected_until_the_version_is_raised() {
     };
     assert_eq!(
         (rejection.code.as_str(), rejection.kind),
-        (code::VERSION_NOT_ENABLED, RefusalKind::Unavailable)
+        (code::VERSION_NOT_ENABLED, RejectionKind::Unavailable)
     );
     assert!(
         rejection.detail.contains("needs cluster version 5, but the cluster is at version 4"),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use peat_gateway_cluster::config::{StorageLimits, Timing};
 use peat_gateway_cluster::{
     ClusterConfig, Committed, Consistency, Handle, Leadership, MembershipChanged, MembershipConfig,
-    MembershipError, MembershipOrder, Node, NodeStatus, ProposeError, Role, StartError, View,
+    MembershipError, MembershipCommand, Node, NodeStatus, ProposeError, Role, StartError, View,
     WriteLimits,
 };
 use peat_gateway_state::command::{CreateOrganization, InitializeCluster};
@@ -164,7 +164,7 @@ impl Cluster {
     pub(crate) async fn change_members(
         &self,
         through: usize,
-        request: MembershipOrder,
+        request: MembershipCommand,
     ) -> Result<MembershipChanged, MembershipError> {
         self.handle(through).change_members(request, actor(), None, TIMEOUT).await
     }

@@ -87,7 +87,7 @@ pub enum InvalidEntry {
 
 impl AuditEntryView {
     /// Converts a stored entry of a chain to its JSON form.
-    pub fn of(chain: Option<&OrgId>, entry: AuditEntry) -> Self {
+    pub fn from_entry(chain: Option<&OrgId>, entry: AuditEntry) -> Self {
         let Actor { principal, source, request_id, method } = entry.actor;
         let detail = |AuditDetail { name, value, before }| AuditDetailView { name, value, before };
         Self {
@@ -97,8 +97,8 @@ impl AuditEntryView {
             index: entry.index,
             audit_id: audit_id(entry.index),
             actor: ActorView { principal, source, request_id, method },
-            action: action_word(entry.action),
-            action_number: codec::decode(&codec::encode(&entry.action))
+            action: action_name(entry.action),
+            action_number: codec::decode_exact(&codec::encode(&entry.action))
                 .expect("actions are stored as small numbers"),
             target: entry.target,
             result: entry.result,
@@ -116,7 +116,7 @@ impl AuditEntryView {
     pub fn into_entry(self) -> Result<AuditEntry, InvalidEntry> {
         let action = action_from_number(self.action_number).ok_or(InvalidEntry::UnknownAction)?;
         // Users read the action name and the ID, but the hash covers only their numeric forms.
-        if action_word(action) != self.action || audit_id(self.index) != self.audit_id {
+        if action_name(action) != self.action || audit_id(self.index) != self.audit_id {
             return Err(InvalidEntry::Inconsistent);
         }
         let hash = |text: &str| {
@@ -161,10 +161,10 @@ pub fn actions() -> impl Iterator<Item = (u8, AuditAction)> {
 }
 
 /// Returns the name of an action in the API.
-pub fn action_word(action: AuditAction) -> String {
+pub fn action_name(action: AuditAction) -> String {
     json!(action).as_str().unwrap_or_default().to_owned()
 }
 
 fn action_from_number(number: u8) -> Option<AuditAction> {
-    codec::decode(&codec::encode(&number)).ok()
+    codec::decode_exact(&codec::encode(&number)).ok()
 }

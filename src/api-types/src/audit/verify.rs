@@ -146,7 +146,7 @@ impl Verifier {
     }
 
     /// Compares a separately stored checkpoint with the entries added so far. Ignores other kinds of entries.
-    pub fn witness(&mut self, entry: AuditEntryView) {
+    pub fn add_checkpoint(&mut self, entry: AuditEntryView) {
         if let Some(chain) = self.chains.get_mut(&entry.chain) {
             chain.apply_check(entry, |chain, entry| {
                 chain.report.witnesses += u64::from(chain.check_signature(entry)?);

@@ -37,7 +37,7 @@ impl SinkState {
     }
 
     /// Returns the state's name in the API and in metrics.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Running => "running",
             Self::Refusing => "refusing",

@@ -1,6 +1,6 @@
 //! API types for the two-person rule and its approvals.
 
-use peat_gateway_state::record::{Approval, GuardedAct};
+use peat_gateway_state::record::{Approval, GuardedAction};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -63,14 +63,14 @@ impl From<Approval> for ApprovalView {
         let (expires_at, description) = (approval.expires_at(), approval.act.to_string());
         let Approval { id, act, reason, requested_by, requested_at, approved_by } = approval;
         let act = match act {
-            GuardedAct::DeleteOrganization => ApprovalAct::DeleteOrganization,
-            GuardedAct::ExportCredentials(app) => {
+            GuardedAction::DeleteOrganization => ApprovalAct::DeleteOrganization,
+            GuardedAction::ExportCredentials(app) => {
                 ApprovalAct::ExportCredentials { app_id: app.to_string() }
             }
-            GuardedAct::EjectNode { app_id, node_id } => {
+            GuardedAction::EjectNode { app_id, node_id } => {
                 ApprovalAct::EjectNode { app_id: app_id.to_string(), node_id: node_id.to_string() }
             }
-            GuardedAct::LiftRule => ApprovalAct::LiftRule,
+            GuardedAction::LiftRule => ApprovalAct::LiftRule,
         };
         Self {
             approval_id: id.id,

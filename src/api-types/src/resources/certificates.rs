@@ -1,6 +1,6 @@
 //! API types for certificates and revocations.
 
-use peat_gateway_state::record::{Certificate, Grounds, Revocation, Tier, Voucher, permission};
+use peat_gateway_state::record::{Certificate, AdmissionBasis, Revocation, Tier, Attestation, permission};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -154,12 +154,12 @@ impl From<Certificate> for CertificateView {
             issuer: certificate.issuer.to_string(),
             vouched_for: VoucherView::from_grounds(&certificate.grounds),
             grounds: match certificate.grounds {
-                Grounds::Open => "open".to_owned(),
-                Grounds::Token(token) => format!("token/{token}"),
-                Grounds::Request => "request".to_owned(),
-                Grounds::Operator => "operator".to_owned(),
-                Grounds::Provider(voucher) => format!("provider/{}", voucher.idp_id),
-                Grounds::Delegate(issuer) => format!("delegate/{issuer}"),
+                AdmissionBasis::Open => "open".to_owned(),
+                AdmissionBasis::Token(token) => format!("token/{token}"),
+                AdmissionBasis::Request => "request".to_owned(),
+                AdmissionBasis::Operator => "operator".to_owned(),
+                AdmissionBasis::Provider(voucher) => format!("provider/{}", voucher.idp_id),
+                AdmissionBasis::Delegate(issuer) => format!("delegate/{issuer}"),
             },
             issued_by: certificate.issued_by,
             certificate: hex::encode(certificate.encoded),
@@ -282,9 +282,9 @@ pub struct VoucherView {
 
 impl VoucherView {
     /// Returns the identity, if an identity provider attested the device.
-    pub fn from_grounds(grounds: &Grounds) -> Option<Self> {
-        let Grounds::Provider(voucher) = grounds else { return None };
-        let Voucher { idp_id, name, method, proof_hash, rule_id } = Voucher::clone(voucher);
+    pub fn from_grounds(grounds: &AdmissionBasis) -> Option<Self> {
+        let AdmissionBasis::Provider(voucher) = grounds else { return None };
+        let Attestation { idp_id, name, method, proof_hash, rule_id } = Attestation::clone(voucher);
         Some(Self { name, method, idp_id, rule_id, proof_hash: proof_hash.to_string() })
     }
 }

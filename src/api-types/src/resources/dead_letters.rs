@@ -1,6 +1,6 @@
 //! API types for dead letters.
 
-use peat_gateway_state::record::{DeadLetter, LetterState};
+use peat_gateway_state::record::{DeadLetter, DeadLetterState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -49,8 +49,8 @@ impl From<DeadLetter> for LetterView {
             app_id: letter.app_id.as_str().to_owned(),
             document_id: letter.document.as_str().to_owned(),
             state: match letter.state {
-                LetterState::Refused => StateView::Refused,
-                LetterState::Due => StateView::Due,
+                DeadLetterState::Refused => StateView::Refused,
+                DeadLetterState::Due => StateView::Due,
             },
             attempts: letter.attempts,
             answer: letter.answer,

@@ -79,7 +79,7 @@ pub use peat_gateway_identity::certificate::{
     Settings as CertificateSettings,
 };
 pub use peat_gateway_identity::oidc::Settings as OidcSettings;
-pub use peat_gateway_identity::rules::Written;
+pub use peat_gateway_identity::rules::RuleCondition;
 pub use peat_gateway_identity::saml::Settings as SamlSettings;
 pub use peat_gateway_identity::{Claims, DeviceCode, Finding};
 

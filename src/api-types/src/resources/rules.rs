@@ -1,6 +1,6 @@
 //! API types for admission rules.
 
-use peat_gateway_identity::rules::Written;
+use peat_gateway_identity::rules::RuleCondition;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -24,7 +24,7 @@ pub enum RuleEffect {
 pub struct RuleBody {
     /// The condition on the credential's claims.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub when: Option<Written>,
+    pub when: Option<RuleCondition>,
     /// The claim that must equal, or contain, `claim_value`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claim_key: Option<String>,
@@ -78,7 +78,7 @@ pub struct RuleView {
     /// Whether a matching device is allowed or denied.
     pub effect: RuleEffect,
     /// The condition on the credential's claims.
-    pub when: Written,
+    pub when: RuleCondition,
     /// A human-readable form of the condition.
     pub summary: String,
     /// The tested claim; null unless the condition is a single equality.

@@ -4,7 +4,7 @@ use axum::extract::State;
 use peat_gateway_api_types::query::{OwnerQuery, PageQuery};
 use peat_gateway_api_types::{ApiTokenBody, ApiTokenRotation, ApiTokenView};
 use peat_gateway_control::Reply;
-use peat_gateway_control::access::api_tokens::{MadeApiToken, NewApiToken};
+use peat_gateway_control::access::api_tokens::{CreatedApiToken, NewApiToken};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -22,7 +22,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(delete_api_token))
 }
 
-fn with_secret(reply: Reply<MadeApiToken>) -> ApiResponse<ApiTokenView> {
+fn with_secret(reply: Reply<CreatedApiToken>) -> ApiResponse<ApiTokenView> {
     let revision = reply.value.0.stamp.revision;
     let response = ApiResponse::of(reply, api_token_with_secret);
     response.tagged(revision).secret()
@@ -42,7 +42,7 @@ async fn list_api_tokens(
 ) -> HandlerResult<Vec<ApiTokenView>> {
     let (owner, page) = request.parameters;
     let listing = listing::parse(owner, page)?;
-    let reply = api.service.api_tokens(&request.call, &listing).await?;
+    let reply = api.service.api_tokens.list(&request.call, &listing).await?;
     Ok(listing::page("/access/tokens", &listing, reply, |token| token.id.clone(), api_token_view))
 }
 
@@ -65,7 +65,7 @@ async fn create_api_token(
         networks: body.networks.unwrap_or_default(),
         valid_for_ms: body.valid_for_ms,
     };
-    let reply = api.service.create_api_token(&call, new).await?;
+    let reply = api.service.api_tokens.create(&call, new).await?;
     let location = format!("/access/tokens/{}", reply.value.0.id);
     Ok(with_secret(reply).created(&location))
 }
@@ -84,7 +84,7 @@ async fn rotate_api_token(
     request: WriteRequest<OptionalBody<ApiTokenRotation>>,
 ) -> HandlerResult<ApiTokenView> {
     let WriteRequest { call, body: OptionalBody(body), expected_revision, .. } = request;
-    let rotated = api.service.rotate_api_token(
+    let rotated = api.service.api_tokens.rotate(
         &call,
         &id,
         expected_revision,
@@ -106,5 +106,5 @@ async fn delete_api_token(
     Ids(id): Ids<String>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.delete_api_token(&request.call, &id).await?))
+    Ok(ApiResponse::no_content(api.service.api_tokens.delete(&request.call, &id).await?))
 }

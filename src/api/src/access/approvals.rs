@@ -30,7 +30,7 @@ async fn get_two_person_rule(
     Ids(org): Ids<String>,
     request: ReadRequest<()>,
 ) -> HandlerResult<TwoPersonRule> {
-    Ok(ApiResponse::of(api.service.two_person_rule(&request.call, &org).await?, |enabled| {
+    Ok(ApiResponse::of(api.service.approvals.two_person_rule(&request.call, &org).await?, |enabled| {
         TwoPersonRule { enabled }
     }))
 }
@@ -49,7 +49,7 @@ async fn set_two_person_rule(
     request: WriteRequest<Body<TwoPersonRule>>,
 ) -> HandlerResult<TwoPersonRule> {
     let reply =
-        api.service.set_two_person_rule(&request.call, &org, request.body.0.enabled).await?;
+        api.service.approvals.set_two_person_rule(&request.call, &org, request.body.0.enabled).await?;
     Ok(ApiResponse::of(reply, |enabled| TwoPersonRule { enabled }))
 }
 
@@ -65,7 +65,7 @@ async fn list_approvals(
     Ids(org): Ids<String>,
     request: ReadRequest<()>,
 ) -> HandlerResult<Vec<ApprovalView>> {
-    Ok(ApiResponse::of(api.service.approvals(&request.call, &org).await?, |open| {
+    Ok(ApiResponse::of(api.service.approvals.list(&request.call, &org).await?, |open| {
         open.into_iter().map(Into::into).collect()
     }))
 }
@@ -85,7 +85,7 @@ async fn request_approval(
 ) -> HandlerResult<ApprovalView> {
     let WriteRequest { call, body: Body(body), .. } = request;
     let reply =
-        api.service.request_approval(&call, &org, guarded_action(&body.act)?, body.reason).await?;
+        api.service.approvals.request(&call, &org, guarded_action(&body.act)?, body.reason).await?;
     let location = format!("/orgs/{org}/approvals/{}", reply.value.id.id);
     Ok(ApiResponse::of(reply, Into::into).created(&location))
 }
@@ -102,7 +102,7 @@ async fn approve_act(
     Ids((org, id)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<ApprovalView> {
-    Ok(ApiResponse::of(api.service.approve_act(&request.call, &org, &id).await?, Into::into))
+    Ok(ApiResponse::of(api.service.approvals.approve(&request.call, &org, &id).await?, Into::into))
 }
 
 /// Withdraws or denies an approval request.
@@ -117,5 +117,5 @@ async fn delete_approval(
     Ids((org, id)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.delete_approval(&request.call, &org, &id).await?))
+    Ok(ApiResponse::no_content(api.service.approvals.delete(&request.call, &org, &id).await?))
 }

@@ -51,7 +51,7 @@ async fn list_bindings(
 ) -> HandlerResult<Vec<BindingView>> {
     let (owner, page) = request.parameters;
     let listing = listing::parse(owner, page)?;
-    let reply = api.service.role_bindings(&request.call, &listing).await?;
+    let reply = api.service.roles.list(&request.call, &listing).await?;
     Ok(listing::page("/access/bindings", &listing, reply, RoleBinding::id, binding_view))
 }
 
@@ -77,11 +77,11 @@ async fn create_binding(
     };
     if body.dry_run == Some(true) {
         return Ok(ApiResponse::of(
-            api.service.preview_grant(&call, grantee, grant).await?,
+            api.service.roles.preview_grant(&call, grantee, grant).await?,
             binding_view,
         ));
     }
-    let reply = api.service.grant_role(&call, grantee, grant).await?;
+    let reply = api.service.roles.grant(&call, grantee, grant).await?;
     let location = format!("/access/bindings/{}", reply.value.id());
     Ok(ApiResponse::of(reply, binding_view).created(&location))
 }
@@ -98,7 +98,7 @@ async fn delete_binding(
     Ids(id): Ids<String>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.withdraw_role(&request.call, &id).await?))
+    Ok(ApiResponse::no_content(api.service.roles.revoke(&request.call, &id).await?))
 }
 
 /// Checks whether a user has a permission, and explains why. Makes no changes.
@@ -116,7 +116,7 @@ async fn check_access(
     let WriteRequest { call, body: Body(body), .. } = request;
     let check = access_check(body)?;
     let operation = check.operation;
-    Ok(ApiResponse::of(api.service.try_out(&call, check).await?, |verdict| {
+    Ok(ApiResponse::of(api.service.roles.check_access(&call, check).await?, |verdict| {
         access_verdict(operation, verdict)
     }))
 }

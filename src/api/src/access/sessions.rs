@@ -38,7 +38,7 @@ async fn get_session(
     headers: HeaderMap,
     request: ReadRequest<()>,
 ) -> HandlerResult<SessionView> {
-    let reply = Reply { value: request.call.caller, index: api.service.applied_index() };
+    let reply = Reply { value: request.call.caller, index: api.service.status.applied_index() };
     Ok(ApiResponse::of(reply, |caller| session_view(&caller, !headers.contains_key(BACKGROUND)))
         .secret())
 }
@@ -58,11 +58,11 @@ async fn create_session(
 ) -> HandlerResult<SessionView> {
     let reply = api
         .service
-        .exchange_for_session(&request.call, bearer(&headers).unwrap_or_default())
+        .sessions.exchange_token(&request.call, bearer(&headers).unwrap_or_default())
         .await?;
     let cookie = cookie::set(&reply.value, &origin);
     let since = Consistency { stale: true, min_index: reply.index, max_staleness: None };
-    let caller = api.service.identify(&api.credential(reply.value.clone(), &origin), since).await?;
+    let caller = api.service.authenticator.identify(&api.credential(reply.value.clone(), &origin), since).await?;
     Ok(ApiResponse::of(reply, |_| session_view(&caller, false))
         .created("/session")
         .with_cookie(&cookie))
@@ -82,7 +82,7 @@ async fn delete_session(
     request: WriteRequest<OptionalBody<SignOutBody>>,
 ) -> HandlerResult<()> {
     let reply =
-        api.service.sign_out(&request.call, request.body.0.everywhere == Some(true)).await?;
+        api.service.sessions.sign_out(&request.call, request.body.0.everywhere == Some(true)).await?;
     Ok(ApiResponse::no_content(reply).with_cookie(&cookie::clear(&origin)))
 }
 
@@ -101,8 +101,8 @@ async fn list_sessions(
     let (MineQuery { mine }, owner, page) = request.parameters;
     let listing = listing::parse(owner, page)?;
     let reply = match mine {
-        Some(true) => api.service.own_sessions(&request.call).await?,
-        _ => api.service.sessions(&request.call, &listing).await?,
+        Some(true) => api.service.sessions.list_own(&request.call).await?,
+        _ => api.service.sessions.list(&request.call, &listing).await?,
     };
     Ok(listing::page(
         "/access/sessions",
@@ -125,5 +125,5 @@ async fn end_session(
     Ids(id): Ids<String>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.end_session(&request.call, &id).await?))
+    Ok(ApiResponse::no_content(api.service.sessions.revoke(&request.call, &id).await?))
 }

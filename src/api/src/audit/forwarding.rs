@@ -35,7 +35,7 @@ async fn get_audit_forwarding(
     Ids(path): Ids<ChainPath>,
     request: ReadRequest<()>,
 ) -> HandlerResult<ForwardingAnswer> {
-    Ok(respond(api.service.forwarding(&request.call, path.org_id.as_deref()).await?))
+    Ok(respond(api.service.audit_forwarding.get(&request.call, path.org_id.as_deref()).await?))
 }
 
 /// Forwards the audit chain, starting with its first entry. Replacing existing settings keeps the position.
@@ -58,7 +58,7 @@ async fn set_audit_forwarding(
     let (org, credentials) = (path.org_id.as_deref(), credentials.map(sink_credentials));
     let reply = api
         .service
-        .set_forwarding(&request.call, org, settings, credentials, request.expected_revision)
+        .audit_forwarding.set(&request.call, org, settings, credentials, request.expected_revision)
         .await?;
     Ok(respond(reply).secret())
 }
@@ -72,6 +72,6 @@ async fn end_audit_forwarding(
 ) -> HandlerResult<()> {
     let org = path.org_id.as_deref();
     Ok(ApiResponse::no_content(
-        api.service.end_forwarding(&request.call, org, request.expected_revision).await?,
+        api.service.audit_forwarding.delete(&request.call, org, request.expected_revision).await?,
     ))
 }

@@ -4,7 +4,7 @@ mod forwarding;
 mod search;
 
 use axum::extract::State;
-use peat_gateway_api_types::audit::entry::{AuditEntryView, action_word, actions};
+use peat_gateway_api_types::audit::entry::{AuditEntryView, action_name, actions};
 use peat_gateway_api_types::{ChainStatusView, DeviceAdmission, ReportView};
 use serde::Deserialize;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
@@ -55,7 +55,7 @@ struct EntryPath {
 
 /// Returns the names of the actions that this build supports, for the OpenAPI document.
 pub(super) fn action_names() -> Vec<String> {
-    actions().map(|(_, action)| action_word(action)).collect()
+    actions().map(|(_, action)| action_name(action)).collect()
 }
 
 /// Returns one entry of the audit chain.
@@ -70,7 +70,7 @@ async fn get_audit_entry(
     Ids(path): Ids<EntryPath>,
     request: ReadRequest<()>,
 ) -> HandlerResult<AuditEntryView> {
-    let reply = api.service.audit_entry(&request.call, path.org_id.as_deref(), path.number).await?;
+    let reply = api.service.audit.get(&request.call, path.org_id.as_deref(), path.number).await?;
     Ok(ApiResponse::of(reply, |entry| entry))
 }
 
@@ -86,7 +86,7 @@ async fn get_audit_status(
     Ids(path): Ids<ChainPath>,
     request: ReadRequest<()>,
 ) -> HandlerResult<ChainStatusView> {
-    let reply = api.service.audit_status(&request.call, path.org_id.as_deref()).await?;
+    let reply = api.service.audit.status(&request.call, path.org_id.as_deref()).await?;
     Ok(ApiResponse::of(reply, chain_status_view))
 }
 
@@ -103,7 +103,7 @@ async fn verify_audit(
     Ids(path): Ids<ChainPath>,
     request: ReadRequest<()>,
 ) -> HandlerResult<ReportView> {
-    let reply = api.service.verify_audit(&request.call, path.org_id.as_deref()).await?;
+    let reply = api.service.audit.verify(&request.call, path.org_id.as_deref()).await?;
     Ok(ApiResponse::of(reply, ReportView::from))
 }
 
@@ -121,7 +121,7 @@ async fn sign_audit(
     request: WriteRequest<Empty>,
 ) -> HandlerResult<AuditEntryView> {
     Ok(ApiResponse::of(
-        api.service.sign_audit(&request.call, path.org_id.as_deref()).await?,
+        api.service.checkpoints.create(&request.call, path.org_id.as_deref()).await?,
         |entry| entry,
     ))
 }
@@ -140,7 +140,7 @@ async fn get_admission(
     request: ReadRequest<()>,
 ) -> HandlerResult<DeviceAdmission> {
     Ok(ApiResponse::of(
-        api.service.device_admission(&request.call, (&org, &app), &node).await?,
+        api.service.audit.device_admission(&request.call, (&org, &app), &node).await?,
         |admission| admission,
     ))
 }

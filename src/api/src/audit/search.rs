@@ -8,7 +8,7 @@ use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::AuditCountView;
-use peat_gateway_api_types::audit::entry::{AuditEntryView, action_word, actions};
+use peat_gateway_api_types::audit::entry::{AuditEntryView, action_name, actions};
 use peat_gateway_api_types::audit::export::ExportFormat;
 use peat_gateway_api_types::query::{AuditFormatQuery, AuditLimitQuery, AuditSearchQuery};
 use peat_gateway_cluster::saved_text::trim;
@@ -66,14 +66,14 @@ fn parse_search(query: AuditSearchQuery) -> Result<Search, Error> {
 /// Parses an action. A misspelled one is rejected, because an empty result would suggest it never occurred.
 fn action(text: &str) -> Result<AuditAction, Error> {
     let word = trim(text).to_lowercase().replace([' ', '-'], "_");
-    let known = actions().map(|(_, action)| action).find(|action| action_word(*action) == word);
+    let known = actions().map(|(_, action)| action).find(|action| action_name(*action) == word);
     known.ok_or_else(|| {
         invalid_parameter("action", &format!("must be one of {}", action_names().join(", ")))
     })
 }
 
 fn views(AuditPage { chain, entries, .. }: AuditPage) -> impl Iterator<Item = AuditEntryView> {
-    entries.into_iter().map(move |entry| AuditEntryView::of(chain.as_ref(), entry))
+    entries.into_iter().map(move |entry| AuditEntryView::from_entry(chain.as_ref(), entry))
 }
 
 fn respond(uri: &Uri, reply: Reply<AuditPage>) -> ApiResponse<Vec<AuditEntryView>> {
@@ -100,7 +100,7 @@ async fn get_audit(
     let (search, limit) = (parse_search(search)?, page_limit(limit)?);
     Ok(respond(
         &uri,
-        api.service.audit(&request.call, path.org_id.as_deref(), search, limit).await?,
+        api.service.audit.search(&request.call, path.org_id.as_deref(), search, limit).await?,
     ))
 }
 
@@ -121,7 +121,7 @@ async fn count_audit(
     request: ReadRequest<AuditSearchQuery>,
 ) -> HandlerResult<AuditCountView> {
     let (org, search) = (path.org_id.as_deref(), parse_search(request.parameters)?);
-    let reply = api.service.count_audit(&request.call, org, search, COUNTED_ENTRIES_MAX).await?;
+    let reply = api.service.audit.count(&request.call, org, search, COUNTED_ENTRIES_MAX).await?;
     Ok(ApiResponse::of(reply, audit_count_view))
 }
 
@@ -142,7 +142,7 @@ async fn get_refused_devices(
 ) -> HandlerResult<Vec<AuditEntryView>> {
     let (search, AuditLimitQuery { limit }) = request.parameters;
     let (search, limit) = (parse_search(search)?, page_limit(limit)?);
-    Ok(respond(&uri, api.service.refused_devices(&request.call, &org, search, limit).await?))
+    Ok(respond(&uri, api.service.audit.search_rejected_devices(&request.call, &org, search, limit).await?))
 }
 
 /// Streams the matching entries as a file, oldest first. A failure during streaming aborts the connection.
@@ -162,7 +162,7 @@ async fn export_audit(
     let (search, format) = (parse_search(search)?, format.unwrap_or(ExportFormat::Jsonl));
     let permit = api.service.capacity.streams.take()?;
     let Reply { value: export, index } =
-        api.service.export_audit(&request.call, org, search).await?;
+        api.service.audit.export(&request.call, org, search).await?;
     let parts = stream::try_unfold((export, permit), move |(mut export, permit)| async move {
         let page = export.next().await.map_err(io::Error::other)?;
         page.map(|page| format.lines(views(page)).map(|lines| (lines, (export, permit))))

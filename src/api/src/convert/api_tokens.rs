@@ -1,7 +1,7 @@
 //! Conversions for API tokens.
 
 use peat_gateway_api_types::ApiTokenView;
-use peat_gateway_control::access::api_tokens::MadeApiToken;
+use peat_gateway_control::access::api_tokens::CreatedApiToken;
 use peat_gateway_state::record::ApiToken;
 
 use super::grants::grant_view;
@@ -22,6 +22,6 @@ pub(crate) fn api_token_view(token: ApiToken) -> ApiTokenView {
 }
 
 /// Describes a token that was just created or rotated. The response to a retry has no secret.
-pub(crate) fn api_token_with_secret((token, secret): MadeApiToken) -> ApiTokenView {
+pub(crate) fn api_token_with_secret((token, secret): CreatedApiToken) -> ApiTokenView {
     ApiTokenView { secret: secret.map(|secret| secret.text().to_string()), ..api_token_view(token) }
 }

@@ -3,21 +3,21 @@
 use peat_gateway_api_types::ApprovalAct;
 use peat_gateway_control::Error;
 use peat_gateway_state::ids::{AppId, MeshNodeId};
-use peat_gateway_state::record::GuardedAct;
+use peat_gateway_state::record::GuardedAction;
 
 use super::grants::invalid_id;
 
 /// Validates the IDs in an action that requires approval.
-pub(crate) fn guarded_action(action: &ApprovalAct) -> Result<GuardedAct, Error> {
+pub(crate) fn guarded_action(action: &ApprovalAct) -> Result<GuardedAction, Error> {
     let app = |id: &str| AppId::parse(id).map_err(invalid_id("invalid_app_id", "/act/app_id"));
     Ok(match action {
-        ApprovalAct::DeleteOrganization => GuardedAct::DeleteOrganization,
-        ApprovalAct::ExportCredentials { app_id } => GuardedAct::ExportCredentials(app(app_id)?),
-        ApprovalAct::EjectNode { app_id, node_id } => GuardedAct::EjectNode {
+        ApprovalAct::DeleteOrganization => GuardedAction::DeleteOrganization,
+        ApprovalAct::ExportCredentials { app_id } => GuardedAction::ExportCredentials(app(app_id)?),
+        ApprovalAct::EjectNode { app_id, node_id } => GuardedAction::EjectNode {
             app_id: app(app_id)?,
             node_id: MeshNodeId::parse(node_id)
                 .map_err(invalid_id("invalid_node_id", "/act/node_id"))?,
         },
-        ApprovalAct::LiftRule => GuardedAct::LiftRule,
+        ApprovalAct::LiftRule => GuardedAction::LiftRule,
     })
 }

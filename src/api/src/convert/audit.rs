@@ -1,6 +1,6 @@
 //! Conversions for audit chains.
 
-use peat_gateway_api_types::audit::entry::{action_word, actions};
+use peat_gateway_api_types::audit::entry::{action_name, actions};
 use peat_gateway_api_types::{
     AuditActionView, AuditCountView, ChainStatusView, ForwardingAnswer, ForwardingView,
 };
@@ -27,7 +27,7 @@ pub(crate) fn chain_status_view((chain, newest): (Chain, Option<Checkpoint>)) ->
         signed_at: newest.as_ref().map(|checkpoint| checkpoint.signed_at),
         public_key: newest.map(|checkpoint| checkpoint.public_key.to_string()),
         actions: actions()
-            .map(|(number, action)| AuditActionView { action: action_word(action), number })
+            .map(|(number, action)| AuditActionView { action: action_name(action), number })
             .collect(),
     }
 }
@@ -37,7 +37,7 @@ pub(crate) fn forwarding_response(status: ForwardingStatus) -> ForwardingAnswer 
     ForwardingAnswer {
         forwarding: status.forwarding.map(|Forwarding { settings, revision, failure, .. }| {
             ForwardingView {
-                sink_type: SinkType::shown(&settings.sink_type),
+                sink_type: SinkType::to_json(&settings.sink_type),
                 checkpoints_only: settings.checkpoints_only,
                 all_chains: settings.all_chains,
                 forwarded_through: status.through,

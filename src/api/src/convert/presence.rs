@@ -1,7 +1,7 @@
 //! Conversions for peers and devices.
 
 use peat_gateway_api_types::{DeviceView, PeerView};
-use peat_gateway_control::presence::{Device, MetPeer};
+use peat_gateway_control::presence::{Device, KnownPeer};
 
 /// Describes a device with its certificate and connection.
 pub(crate) fn device_view(
@@ -20,7 +20,7 @@ pub(crate) fn device_view(
 /// Describes a mesh node of the formation `app`.
 pub(crate) fn peer_view(
     app: &str,
-    MetPeer { peer, connected_since, node_id }: MetPeer,
+    KnownPeer { peer, connected_since, node_id }: KnownPeer,
 ) -> PeerView {
     PeerView {
         endpoint_id: peer.peer_id.clone(),

@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::{ProviderBody, ProviderKind, ProviderUrls, ProviderView};
 use peat_gateway_config::Secret;
-use peat_gateway_control::providers::{Changes, Described};
+use peat_gateway_control::providers::{Changes, StoredProvider};
 use peat_gateway_control::{Error, Service};
 use zeroize::Zeroizing;
 
@@ -28,10 +28,10 @@ pub(crate) fn provider_changes(body: ProviderBody) -> Result<Changes, Error> {
 /// Describes a provider with the gateway's URLs for it.
 pub(crate) fn provider_view(
     service: &Service,
-    Described { record, definition }: Described,
+    StoredProvider { record, definition }: StoredProvider,
 ) -> ProviderView {
     let kind = definition.protocol.kind();
-    let url = |route| service.provider_url(route, &record.name);
+    let url = |route| service.providers.url(route, &record.name);
     ProviderView {
         urls: ProviderUrls {
             login: url("login"),

@@ -5,7 +5,7 @@ use peat_gateway_api_types::{
     SubjectKind,
 };
 use peat_gateway_control::Error;
-use peat_gateway_control::access::roles::{Question, Verdict};
+use peat_gateway_control::access::roles::{AccessCheck, AccessDecision};
 use peat_gateway_control::access::{HeldGrant, Operation};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Grantee, Role, RoleBinding};
@@ -37,7 +37,7 @@ pub(crate) fn role_view(role: Role) -> AccessRoleView {
 }
 
 /// Validates a request to check a permission.
-pub(crate) fn access_check(body: AccessQuestion) -> Result<Question, Error> {
+pub(crate) fn access_check(body: AccessQuestion) -> Result<AccessCheck, Error> {
     let known = Operation::ALL
         .iter()
         .find(|known| known.permission().eq_ignore_ascii_case(body.permission.trim()));
@@ -51,7 +51,7 @@ pub(crate) fn access_check(body: AccessQuestion) -> Result<Question, Error> {
     let provider = ScopedId::parse(body.provider.trim())
         .map_err(invalid_id("invalid_provider", "/provider"))?;
     let (org_id, app_id) = scope(body.org_id.as_deref(), body.app_id.as_deref())?;
-    Ok(Question {
+    Ok(AccessCheck {
         provider,
         name: body.name.trim().to_owned(),
         groups: body.groups,
@@ -62,7 +62,7 @@ pub(crate) fn access_check(body: AccessQuestion) -> Result<Question, Error> {
 }
 
 /// Describes the result of checking whether a user may perform `operation`.
-pub(crate) fn access_verdict(operation: Operation, verdict: Verdict) -> AccessVerdict {
+pub(crate) fn access_verdict(operation: Operation, verdict: AccessDecision) -> AccessVerdict {
     AccessVerdict {
         allowed: !verdict.allowed_by.is_empty(),
         reason: verdict.reason,

@@ -3,9 +3,9 @@
 use peat_gateway_api_types::{Rights, RuleBody, RuleEffect, RuleView};
 use peat_gateway_control::Error;
 use peat_gateway_control::enrollment::rules::Rule;
-use peat_gateway_identity::rules::Written;
+use peat_gateway_identity::rules::RuleCondition;
 use peat_gateway_state::ids::{AppId, ScopedId};
-use peat_gateway_state::record::{AdmissionRule, Allowance, RuleTerms};
+use peat_gateway_state::record::{AdmissionRule, RuleGrant, RuleTerms};
 
 use super::certificates::mesh_permissions;
 
@@ -15,7 +15,7 @@ const PRIORITY_DEFAULT: u32 = 100;
 pub(crate) fn rule_terms(body: RuleBody) -> Result<RuleTerms, Error> {
     let (pointer, written) = match (body.when, body.claim_key, body.claim_value) {
         (Some(when), None, None) => ("/when", when),
-        (None, Some(key), Some(value)) => ("/claim_key", Written::equality(key, value)),
+        (None, Some(key), Some(value)) => ("/claim_key", RuleCondition::equality(key, value)),
         _ => {
             return Err(invalid(
                 "/when",
@@ -31,7 +31,7 @@ pub(crate) fn rule_terms(body: RuleBody) -> Result<RuleTerms, Error> {
         body.certificate_validity_ms,
     ) {
         (RuleEffect::Allow, Some(tier), permissions, certificate_validity_ms) => {
-            Some(Allowance { tier: tier.into(), permissions, certificate_validity_ms })
+            Some(RuleGrant { tier: tier.into(), permissions, certificate_validity_ms })
         }
         (RuleEffect::Allow, None, ..) => {
             return Err(invalid("/tier", "an allow rule needs a tier"));

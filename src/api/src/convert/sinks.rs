@@ -88,7 +88,7 @@ pub(crate) fn sink_view(sink: Sink) -> SinkView {
     SinkView {
         sink_id: sink.sink_id.as_str().to_owned(),
         org_id: sink.org_id.as_str().to_owned(),
-        sink_type: CdcSinkType::shown(&sink.sink_type),
+        sink_type: CdcSinkType::to_json(&sink.sink_type),
         attempts_max: sink.attempts_max,
         filter: sink.filter.into(),
         order: sink.order.unwrap_or_default().into(),

@@ -2,7 +2,7 @@
 
 use peat_gateway_api_types::{ExchangeForm, ExchangedView, certificate_valid_until};
 use peat_gateway_control::enrollment::proof::Proof;
-use peat_gateway_control::enrollment::{Applicant, Enrolled, Evidence, Vouching};
+use peat_gateway_control::enrollment::{Applicant, Enrolled, Evidence, ProviderCredentials};
 use peat_gateway_control::{Error, Kind};
 use peat_gateway_host::clock::unix_ms;
 
@@ -70,7 +70,7 @@ pub(crate) fn applicant(
         node_id: form.node_id,
         tier: None,
         token: None,
-        vouching: Vouching {
+        vouching: ProviderCredentials {
             idp_id: non_empty(&form.idp_id),
             shown: Some(evidence),
             incidental: None,

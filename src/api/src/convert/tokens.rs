@@ -2,12 +2,12 @@
 
 use peat_gateway_api_types::{TokenBody, TokenView};
 use peat_gateway_control::Error;
-use peat_gateway_control::enrollment::tokens::{MadeToken, NewToken};
+use peat_gateway_control::enrollment::tokens::{CreatedToken, NewToken};
 
 use super::certificates::mesh_permissions;
 
 /// Describes a token that was just created. The response to a retry has no secret.
-pub(crate) fn token_with_secret(MadeToken { token, secret }: MadeToken) -> TokenView {
+pub(crate) fn token_with_secret(CreatedToken { token, secret }: CreatedToken) -> TokenView {
     TokenView { token: secret.map(|secret| secret.as_str().to_owned()), ..TokenView::from(token) }
 }
 

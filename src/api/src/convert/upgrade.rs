@@ -1,7 +1,7 @@
 //! Conversions for upgrades.
 
 use peat_gateway_api_types::{RaisedView, UpgradeView};
-use peat_gateway_cluster::{Raised, Upgrade};
+use peat_gateway_cluster::{VersionRaised, Upgrade};
 
 /// Describes a pending upgrade.
 pub(crate) fn upgrade_view(upgrade: Upgrade) -> UpgradeView {
@@ -15,6 +15,6 @@ pub(crate) fn upgrade_view(upgrade: Upgrade) -> UpgradeView {
 }
 
 /// Describes the result of finishing an upgrade.
-pub(crate) fn raised_view(raised: Raised) -> RaisedView {
+pub(crate) fn raised_view(raised: VersionRaised) -> RaisedView {
     RaisedView { from: raised.from, to: raised.to }
 }

@@ -10,7 +10,7 @@ use peat_gateway_api_types::query::{SignInMethodsQuery, SignInQuery};
 use peat_gateway_api_types::{ProviderKind, SignInMethod, SignInMethods};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Error;
-use peat_gateway_control::providers::{self, Described, Destination, TICKET_LIFE_S};
+use peat_gateway_control::providers::{self, StoredProvider, Destination, TICKET_LIFE_S};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -42,12 +42,12 @@ async fn list_sign_in_methods(
     request: ReadRequest<SignInMethodsQuery>,
 ) -> HandlerResult<SignInMethods> {
     let reply =
-        api.service.sign_in_methods(&request.call, request.parameters.org_id.as_deref()).await?;
-    let method = |Described { record, definition }| SignInMethod {
+        api.service.sign_in.list_methods(&request.call, request.parameters.org_id.as_deref()).await?;
+    let method = |StoredProvider { record, definition }| SignInMethod {
         provider: record.name.to_string(),
         kind: definition.protocol.kind(),
         display_name: definition.display_name,
-        login_url: api.service.provider_url("login", &record.name),
+        login_url: api.service.providers.url("login", &record.name),
     };
     Ok(ApiResponse::of(reply, |all| SignInMethods {
         providers: all.into_iter().map(method).collect(),
@@ -72,7 +72,7 @@ async fn begin_sign_in(
     let begun = async {
         let destination =
             Destination::page(request.parameters.return_to.as_deref().unwrap_or("/_/"))?;
-        let same_site = match api.service.sign_in_kind(&provider).await? {
+        let same_site = match api.service.sign_in.provider_kind(&provider).await? {
             ProviderKind::Oidc => "; SameSite=Lax",
             // A SAML response is a cross-site POST. Browsers accept `None` only together with `Secure`.
             ProviderKind::Saml if origin.private => "; SameSite=None",
@@ -80,14 +80,14 @@ async fn begin_sign_in(
             ProviderKind::Certificate => {
                 let ClientChain(chain) = parts.extensions.get().cloned().unwrap_or_default();
                 let opened =
-                    api.service.sign_in_with_certificate(&request.call, &provider, &chain).await?;
+                    api.service.sign_in.with_certificate(&request.call, &provider, &chain).await?;
                 return Ok(redirect(
                     destination.location(),
                     [cookie::set(&opened.value.secret, &origin)],
                 ));
             }
         };
-        let begun = api.service.begin_sign_in(&provider, destination).await?;
+        let begun = api.service.sign_in.begin(&provider, destination).await?;
         let ticket = ticket_cookie(&origin, &begun.state, &begun.ticket, TICKET_LIFE_S);
         Ok(redirect(begun.url, [ticket + same_site]))
     };
@@ -108,7 +108,7 @@ async fn take_redirected_answer(
     parts: Parts,
 ) -> Response {
     let provider_response =
-        providers::Answer::read(parts.uri.query().unwrap_or_default().as_bytes());
+        providers::ProviderResponse::read(parts.uri.query().unwrap_or_default().as_bytes());
     finish(&api, &provider, &origin, parts, &provider_response).await
 }
 
@@ -135,7 +135,7 @@ async fn finish(
     provider: &str,
     origin: &Origin,
     mut parts: Parts,
-    provider_response: &providers::Answer,
+    provider_response: &providers::ProviderResponse,
 ) -> Response {
     if let Some(terminal) = Destination::in_state(provider_response.state()) {
         let query = parts.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
@@ -146,7 +146,7 @@ async fn finish(
     let call = request::call(&mut parts, Consistency::default(), None);
     let ticket = cookie::value(&parts.headers, &ticket_name(origin, provider_response.state()))
         .unwrap_or_default();
-    match api.service.finish_sign_in(&call, provider, ticket, provider_response).await {
+    match api.service.sign_in.finish(&call, provider, ticket, provider_response).await {
         Ok((opened, destination)) => {
             let spent = ticket_cookie(origin, provider_response.state(), "", 0);
             redirect(destination.location(), [cookie::set(&opened.value.secret, origin), spent])

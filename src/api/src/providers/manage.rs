@@ -3,7 +3,7 @@
 use axum::extract::State;
 use peat_gateway_api_types::{ProviderBody, ProviderCheckView, ProviderView};
 use peat_gateway_control::Reply;
-use peat_gateway_control::providers::Described;
+use peat_gateway_control::providers::StoredProvider;
 use serde::Deserialize;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
@@ -67,7 +67,7 @@ async fn create_provider(
     let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
     let reply = api
         .service
-        .create_provider(&call, owner.org_id.as_deref(), id, kind, provider_changes(body)?)
+        .providers.create(&call, owner.org_id.as_deref(), id, kind, provider_changes(body)?)
         .await?;
     let base = owner.org_id.map_or_else(|| "/access".to_owned(), |org| format!("/orgs/{org}"));
     let location = format!("{base}/idps/{}", reply.value.record.name.id);
@@ -86,7 +86,7 @@ async fn list_providers(
     Ids(owner): Ids<Owner>,
     request: ReadRequest<()>,
 ) -> HandlerResult<Vec<ProviderView>> {
-    let reply = api.service.providers(&request.call, owner.org_id.as_deref()).await?;
+    let reply = api.service.providers.list(&request.call, owner.org_id.as_deref()).await?;
     Ok(ApiResponse::of(reply, |all| {
         all.into_iter().map(|one| provider_view(&api.service, one)).collect()
     }))
@@ -106,7 +106,7 @@ async fn get_provider(
 ) -> HandlerResult<ProviderView> {
     Ok(respond(
         &api,
-        api.service.provider(&request.call, named.org_id.as_deref(), &named.idp_id).await?,
+        api.service.providers.get(&request.call, named.org_id.as_deref(), &named.idp_id).await?,
     ))
 }
 
@@ -128,7 +128,7 @@ async fn update_provider(
     Ok(respond(
         &api,
         api.service
-            .update_provider(&call, org, id, provider_changes(body)?, expected_revision)
+            .providers.update(&call, org, id, provider_changes(body)?, expected_revision)
             .await?,
     ))
 }
@@ -147,7 +147,7 @@ async fn delete_provider(
 ) -> HandlerResult<()> {
     let (org, id) = (named.org_id.as_deref(), &named.idp_id);
     let reply =
-        api.service.delete_provider(&request.call, org, id, request.expected_revision).await?;
+        api.service.providers.delete(&request.call, org, id, request.expected_revision).await?;
     Ok(ApiResponse::no_content(reply))
 }
 
@@ -164,11 +164,11 @@ async fn check_provider(
     request: WriteRequest<Empty>,
 ) -> HandlerResult<ProviderCheckView> {
     let reply =
-        api.service.check_provider(&request.call, named.org_id.as_deref(), &named.idp_id).await?;
+        api.service.providers.check(&request.call, named.org_id.as_deref(), &named.idp_id).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }
 
-fn respond(api: &Api, reply: Reply<Described>) -> ApiResponse<ProviderView> {
+fn respond(api: &Api, reply: Reply<StoredProvider>) -> ApiResponse<ProviderView> {
     let revision = reply.value.record.stamp.revision;
     ApiResponse::of(reply, |provider| provider_view(&api.service, provider)).tagged(revision)
 }

@@ -6,9 +6,9 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use peat_gateway_api_types::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
-use peat_gateway_control::providers::{self, Begun, Destination, Opened};
+use peat_gateway_control::providers::{self, PendingSignIn, Destination, NewSession};
 use peat_gateway_control::{Error, Kind, Reply};
-use peat_gateway_identity::{DeviceCode, Polled};
+use peat_gateway_identity::{DeviceCode, PollResult};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -28,11 +28,11 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 /// A form that a provider posts.
-pub(super) struct Form(pub(super) providers::Answer);
+pub(super) struct Form(pub(super) providers::ProviderResponse);
 
 impl FromBody for Form {
     fn read(_: &HeaderMap, bytes: &Bytes) -> Result<Self, Error> {
-        Ok(Self(providers::Answer::read(bytes)))
+        Ok(Self(providers::ProviderResponse::read(bytes)))
     }
 }
 
@@ -50,7 +50,7 @@ async fn begin_terminal_sign_in(
     request: WriteRequest<Body<TerminalBody>>,
 ) -> HandlerResult<TerminalSignIn> {
     let terminal = Destination::Terminal(request.body.0.port);
-    let Begun { url, state, ticket } = api.service.begin_sign_in(&provider, terminal).await?;
+    let PendingSignIn { url, state, ticket } = api.service.sign_in.begin(&provider, terminal).await?;
     Ok(uncached(&api, TerminalSignIn { url, state, ticket }))
 }
 
@@ -66,7 +66,7 @@ async fn begin_sign_in_by_code(
     Ids(provider): Ids<String>,
     _order: WriteRequest<Empty>,
 ) -> HandlerResult<DeviceCode> {
-    Ok(uncached(&api, api.service.begin_sign_in_by_code(&provider).await?))
+    Ok(uncached(&api, api.service.sign_in.begin_device_code(&provider).await?))
 }
 
 /// Completes a program's sign-in, and returns the session secret once.
@@ -87,26 +87,26 @@ async fn redeem_sign_in(
     let waiting = |status| Ok(uncached(&api, status).with_status(StatusCode::ACCEPTED));
     let opened = match (body.ticket, body.answer, body.device_code) {
         (Some(ticket), Some(provider_response), None) => {
-            let provider_response = providers::Answer::read(provider_response.as_bytes());
-            api.service.finish_sign_in(&call, &provider, &ticket, &provider_response).await?.0
+            let provider_response = providers::ProviderResponse::read(provider_response.as_bytes());
+            api.service.sign_in.finish(&call, &provider, &ticket, &provider_response).await?.0
         }
         (None, None, Some(code)) => {
-            match api.service.poll_sign_in(&call, &provider, &code).await? {
-                Polled::Pending => return waiting(Redeemed::Pending),
-                Polled::SlowDown => return waiting(Redeemed::SlowDown),
-                Polled::Done(opened) => opened,
+            match api.service.sign_in.poll_device_code(&call, &provider, &code).await? {
+                PollResult::Pending => return waiting(Redeemed::Pending),
+                PollResult::SlowDown => return waiting(Redeemed::SlowDown),
+                PollResult::Done(opened) => opened,
             }
         }
         (None, None, None) => {
             let Extension(ClientChain(chain)) = chain.unwrap_or_default();
-            api.service.sign_in_with_certificate(&call, &provider, &chain).await?
+            api.service.sign_in.with_certificate(&call, &provider, &chain).await?
         }
         _ => {
             let detail = "specify either ticket and answer, or device_code";
             return Err(Error::new(Kind::Unprocessable, "invalid_body", detail).into());
         }
     };
-    let response = ApiResponse::of(opened, |Opened { secret, name, expires_at }| {
+    let response = ApiResponse::of(opened, |NewSession { secret, name, expires_at }| {
         Redeemed::SignedIn { token: secret.text().to_string(), name, expires_at }
     });
     Ok(response.created("/session").secret())
@@ -126,7 +126,7 @@ async fn back_channel_logout(
     Ids(provider): Ids<String>,
     request: WriteRequest<Form>,
 ) -> HandlerResult<()> {
-    match api.service.back_channel_logout(&request.call, &provider, &request.body.0).await {
+    match api.service.sign_in.back_channel_logout(&request.call, &provider, &request.body.0).await {
         // §2.8 of the specification requires 400 for a rejected token.
         Err(error) if error.kind == Kind::Unauthenticated => {
             Err(Error { kind: Kind::Invalid, ..error }.into())
@@ -146,11 +146,11 @@ async fn service_provider_metadata(
     State(api): State<Api>,
     Ids(provider): Ids<String>,
 ) -> Result<impl IntoResponse, Failure> {
-    let metadata = api.service.service_provider_metadata(&provider).await?;
+    let metadata = api.service.sign_in.saml_metadata(&provider).await?;
     Ok(([(header::CONTENT_TYPE, "application/samlmetadata+xml")], metadata))
 }
 
 /// Builds a response for a secret value that doesn't come from the replicated state.
 fn uncached<T>(api: &Api, value: T) -> ApiResponse<T> {
-    ApiResponse::of(Reply { value, index: api.service.applied_index() }, |value| value).secret()
+    ApiResponse::of(Reply { value, index: api.service.status.applied_index() }, |value| value).secret()
 }

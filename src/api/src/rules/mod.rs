@@ -40,7 +40,7 @@ async fn create_rule(
     request: WriteRequest<Body<RuleBody>>,
 ) -> HandlerResult<RuleView> {
     let reply =
-        api.service.put_rule(&request.call, &org, None, rule_terms(request.body.0)?, None).await?;
+        api.service.rules.put(&request.call, &org, None, rule_terms(request.body.0)?, None).await?;
     let location = format!("/orgs/{org}/policy-rules/{}", reply.value.stored.id.id);
     Ok(respond(reply).created(&location))
 }
@@ -57,7 +57,7 @@ async fn list_rules(
     Ids(org): Ids<String>,
     request: ReadRequest<()>,
 ) -> HandlerResult<Vec<RuleView>> {
-    let reply = api.service.rules(&request.call, &org).await?;
+    let reply = api.service.rules.list(&request.call, &org).await?;
     Ok(ApiResponse::of(reply, |rules| rules.into_iter().map(rule_view).collect()))
 }
 
@@ -73,7 +73,7 @@ async fn get_rule(
     Ids((org, id)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<RuleView> {
-    Ok(respond(api.service.rule(&request.call, &org, &id).await?))
+    Ok(respond(api.service.rules.get(&request.call, &org, &id).await?))
 }
 
 /// Replaces an entire admission rule.
@@ -91,7 +91,7 @@ async fn replace_rule(
 ) -> HandlerResult<RuleView> {
     let WriteRequest { call, body: Body(body), expected_revision } = request;
     Ok(respond(
-        api.service.put_rule(&call, &org, Some(&id), rule_terms(body)?, expected_revision).await?,
+        api.service.rules.put(&call, &org, Some(&id), rule_terms(body)?, expected_revision).await?,
     ))
 }
 
@@ -108,6 +108,6 @@ async fn delete_rule(
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
     Ok(ApiResponse::no_content(
-        api.service.delete_rule(&request.call, &org, &id, request.expected_revision).await?,
+        api.service.rules.delete(&request.call, &org, &id, request.expected_revision).await?,
     ))
 }

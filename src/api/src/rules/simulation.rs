@@ -3,7 +3,7 @@
 use axum::extract::State;
 use peat_gateway_api_types::{SimulationBody, SimulationView};
 use peat_gateway_control::Error;
-use peat_gateway_control::enrollment::rules::Specimen;
+use peat_gateway_control::enrollment::rules::SimulationInput;
 use peat_gateway_control::providers::Proof;
 use peat_gateway_identity::Claims;
 
@@ -35,11 +35,11 @@ pub(super) async fn simulate_rules(
         serde_json::to_vec(claims).is_ok_and(|json| json.len() <= CLAIMS_BYTES_MAX)
     };
     let specimen = match (body.claims, body.token, body.assertion, body.certificate) {
-        (Some(claims), None, None, None) if is_small(&claims) => Specimen::Claims(claims),
-        (None, Some(token), None, None) => Specimen::Proof(Proof::Token(token.trim().to_owned())),
-        (None, None, Some(assertion), None) => Specimen::Proof(Proof::Assertion(assertion)),
+        (Some(claims), None, None, None) if is_small(&claims) => SimulationInput::Claims(claims),
+        (None, Some(token), None, None) => SimulationInput::Proof(Proof::Token(token.trim().to_owned())),
+        (None, None, Some(assertion), None) => SimulationInput::Proof(Proof::Assertion(assertion)),
         (None, None, None, Some(pem)) => {
-            Specimen::Proof(Proof::Certificate(certificate_chain(&pem)?))
+            SimulationInput::Proof(Proof::Certificate(certificate_chain(&pem)?))
         }
         _ => {
             let detail = format!(
@@ -49,6 +49,6 @@ pub(super) async fn simulate_rules(
         }
     };
     let reply =
-        api.service.simulate_rules(&call, (&org, &body.app_id), body.idp_id, specimen).await?;
+        api.service.rules.simulate(&call, (&org, &body.app_id), body.idp_id, specimen).await?;
     Ok(ApiResponse::of(reply, simulation_view).secret())
 }

@@ -5,7 +5,7 @@ use peat_gateway_api_types::query::DeadLettersQuery;
 use peat_gateway_api_types::{CountView, DiscardBody, LetterView, OpenedLetterView, RedriveBody};
 use peat_gateway_control::Error;
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::record::LetterChoice;
+use peat_gateway_state::record::DeadLetterSelector;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -51,7 +51,7 @@ async fn list_letters(
     let repeated = serde_urlencoded::to_string(repeated).map_err(Error::internal)?;
     let DeadLettersQuery { after, app_id, document_id, answer, from, until, .. } =
         request.parameters;
-    let choice = LetterChoice {
+    let choice = DeadLetterSelector {
         sequences: Vec::new(),
         app_id: app_id.map(AppId::from_trusted),
         document: document_id.map(DocumentKey::from_trusted),
@@ -59,7 +59,7 @@ async fn list_letters(
         from,
         until,
     };
-    let reply = api.service.letters(&request.call, (&org, &sink), &choice, after, limit).await?;
+    let reply = api.service.dead_letters.list(&request.call, (&org, &sink), &choice, after, limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         format!("/orgs/{org}/sinks/{sink}/dead-letters?{repeated}&after={}", last.sequence)
@@ -80,7 +80,7 @@ async fn get_letter(
     Ids((org, sink, sequence)): Ids<(String, String, u64)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<OpenedLetterView> {
-    let reply = api.service.letter(&request.call, (&org, &sink), sequence).await?;
+    let reply = api.service.dead_letters.get(&request.call, (&org, &sink), sequence).await?;
     Ok(ApiResponse::of(reply, dead_letter_with_event))
 }
 
@@ -102,8 +102,8 @@ async fn redrive_letters(
 ) -> HandlerResult<CountView> {
     let Body(RedriveBody { which, dry_run }) = request.body;
     let of = (org.as_str(), sink.as_str());
-    let reply = api.service.redrive_letters(&request.call, of, selection(which)?, dry_run).await?;
-    let job = api.service.job_of_redrive(&org, &reply).filter(|_| !dry_run);
+    let reply = api.service.dead_letters.redrive(&request.call, of, selection(which)?, dry_run).await?;
+    let job = api.service.jobs.redrive_job_id(&org, &reply).filter(|_| !dry_run);
     Ok(ApiResponse::of(reply, |letters| CountView { letters }).with_job(job))
 }
 
@@ -122,6 +122,6 @@ async fn discard_letters(
 ) -> HandlerResult<CountView> {
     let Body(DiscardBody { which, reason, dry_run }) = request.body;
     let (of, choice) = ((org.as_str(), sink.as_str()), selection(which)?);
-    let reply = api.service.discard_letters(&request.call, of, choice, reason, dry_run).await?;
+    let reply = api.service.dead_letters.discard(&request.call, of, choice, reason, dry_run).await?;
     Ok(ApiResponse::of(reply, |letters| CountView { letters }))
 }

@@ -33,7 +33,7 @@ async fn get_cursor(
     Ids((org, sink)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<CursorView> {
-    let reply = api.service.sink_progress(&request.call, &org, &sink).await?;
+    let reply = api.service.sinks.progress(&request.call, &org, &sink).await?;
     Ok(ApiResponse::of(reply, cursor_view))
 }
 
@@ -50,7 +50,7 @@ async fn get_sink_status(
     request: ReadRequest<()>,
 ) -> HandlerResult<SinkStatus> {
     Ok(ApiResponse::of(
-        api.service.sink_status(&request.call, (&org, &sink)).await?,
+        api.service.sinks.status(&request.call, (&org, &sink)).await?,
         SinkStatus::from,
     ))
 }
@@ -67,7 +67,7 @@ async fn list_attempts(
     Ids((org, sink)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<Vec<AttemptView>> {
-    let reply = api.service.sink_attempts(&request.call, (&org, &sink)).await?;
+    let reply = api.service.sinks.list_attempts(&request.call, (&org, &sink)).await?;
     Ok(ApiResponse::of(reply, |attempts| {
         attempts.into_iter().rev().map(AttemptView::from).collect()
     }))
@@ -86,7 +86,7 @@ async fn test_sink(
     request: WriteRequest<Empty>,
 ) -> HandlerResult<AttemptView> {
     Ok(ApiResponse::of(
-        api.service.test_sink(&request.call, (&org, &sink)).await?,
+        api.service.sinks.test(&request.call, (&org, &sink)).await?,
         AttemptView::from,
     ))
 }
@@ -107,7 +107,7 @@ async fn test_new_sink(
 ) -> HandlerResult<AttemptView> {
     let Body(body) = request.body;
     Ok(ApiResponse::of(
-        api.service.test_new_sink(&request.call, &org, new_sink(body)?).await?,
+        api.service.sinks.test_new(&request.call, &org, new_sink(body)?).await?,
         AttemptView::from,
     ))
 }
@@ -128,7 +128,7 @@ async fn seek_sink(
 ) -> HandlerResult<SinkView> {
     let WriteRequest { call, body: Body(SeekBody { to }), expected_revision } = request;
     let seek = seek(to);
-    let reply = api.service.seek_sink(&call, (&org, &sink), expected_revision, seek).await?;
+    let reply = api.service.sinks.seek(&call, (&org, &sink), expected_revision, seek).await?;
     let revision = reply.value.revision;
     Ok(ApiResponse::of(reply, sink_view).tagged(revision))
 }

@@ -56,7 +56,7 @@ async fn list_sinks(
     request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<SinkView>> {
     let Paging { limit, cursor } = request.parameters.try_into()?;
-    let reply = api.service.sinks(&request.call, &org, cursor.as_deref(), limit).await?;
+    let reply = api.service.sinks.list(&request.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.sink_id.as_str());
@@ -80,7 +80,7 @@ async fn create_sink(
     request: WriteRequest<Body<SinkBody>>,
 ) -> HandlerResult<SinkView> {
     let Body(body) = request.body;
-    let reply = api.service.create_sink(&request.call, &org, new_sink(body)?).await?;
+    let reply = api.service.sinks.create(&request.call, &org, new_sink(body)?).await?;
     let location = format!("/orgs/{org}/sinks/{}", reply.value.sink.sink_id);
     Ok(respond(reply).created(&location))
 }
@@ -97,7 +97,7 @@ async fn get_sink(
     Ids((org, sink)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<SinkView> {
-    let reply = api.service.sink(&request.call, &org, &sink).await?;
+    let reply = api.service.sinks.get(&request.call, &org, &sink).await?;
     let revision = reply.value.revision;
     Ok(ApiResponse::of(reply, sink_view).tagged(revision))
 }
@@ -117,7 +117,7 @@ async fn update_sink(
 ) -> HandlerResult<SinkView> {
     let WriteRequest { call, body: Body(body), expected_revision } = request;
     let changes = sink_changes(body)?;
-    let reply = api.service.update_sink(&call, &org, &sink, expected_revision, changes).await?;
+    let reply = api.service.sinks.update(&call, &org, &sink, expected_revision, changes).await?;
     Ok(respond(reply))
 }
 
@@ -176,7 +176,7 @@ async fn set_enabled(
 ) -> HandlerResult<SinkView> {
     let WriteRequest { call, expected_revision, .. } = request;
     let changes = SinkChanges { enabled: Some(enabled), ..SinkChanges::default() };
-    Ok(respond(api.service.update_sink(&call, org, sink, expected_revision, changes).await?))
+    Ok(respond(api.service.sinks.update(&call, org, sink, expected_revision, changes).await?))
 }
 
 /// Returns the names of a sink's credentials, and when they were set.
@@ -191,7 +191,7 @@ async fn get_credential_names(
     Ids((org, sink)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<CredentialNames> {
-    let reply = api.service.sink_credential_names(&request.call, (&org, &sink)).await?;
+    let reply = api.service.sinks.credential_names(&request.call, (&org, &sink)).await?;
     Ok(ApiResponse::of(reply, |(fields, set_at)| CredentialNames {
         fields: fields.into_iter().map(str::to_owned).collect(),
         set_at,

@@ -13,7 +13,7 @@ const PEM_BYTES_MAX: usize = 64 << 10;
 
 /// Validates the credentials for a sink type, and trims the whitespace that editors and shells leave around
 /// secrets.
-pub fn checked_credentials(
+pub fn validate_credentials(
     mut credentials: SinkCredentials,
     kind: &dyn Kind,
 ) -> Result<SinkCredentials, Invalid> {
@@ -29,7 +29,7 @@ pub fn checked_credentials(
     }
     for (field, text) in credentials.fields() {
         let bytes_max = match TLS_FIELDS.contains(&field) {
-            true if kind.takes_certificates() => PEM_BYTES_MAX,
+            true if kind.accepts_certificates() => PEM_BYTES_MAX,
             true => {
                 return Err(Invalid::of(field, "is set, but TLS is not enabled for this sink"));
             }

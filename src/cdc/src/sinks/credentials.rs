@@ -88,17 +88,17 @@ impl SinkCredentials {
 
     /// Whether a server that received the credentials could use them elsewhere. A signing secret is
     /// never sent.
-    pub fn are_sent(&self) -> bool {
+    pub fn has_transmitted_secrets(&self) -> bool {
         self.fields().any(|(field, _)| !["signing_secret", "ca"].contains(&field))
     }
 
     /// Whether the credentials include certificates, which builds before cluster version 6 can't read.
-    pub fn have_certificates(&self) -> bool {
+    pub fn has_certificates(&self) -> bool {
         self.fields().any(|(field, _)| TLS_FIELDS.contains(&field))
     }
 
     /// Masks the sink's secrets in a server's response, because some servers echo rejected credentials.
-    pub fn hidden_in(&self, response: &str) -> String {
+    pub fn redact(&self, response: &str) -> String {
         let secrets = self.fields().filter(|(field, text)| *field != "user" && !text.is_empty());
         let mut secrets: Vec<&str> = secrets.map(|(_, text)| text).collect();
         // Mask longer secrets first. Masking a short secret inside a longer one would expose the rest.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
-use peat_gateway_state::record::{AnswerHeader, JournalEvent};
+use peat_gateway_state::record::{ResponseHeader, JournalEvent};
 use thiserror::Error;
 
 /// Timeout for connecting to a server, including DNS resolution and the TLS handshake.
@@ -90,7 +90,7 @@ pub enum FailureClass {
 
 impl FailureClass {
     /// Returns the class's label in metrics.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             FailureClass::Transient => "transient",
             FailureClass::Rejected => "rejected",
@@ -111,7 +111,7 @@ pub struct Failure {
     /// The HTTP status, if there was a response.
     pub(crate) status: Option<u16>,
     /// The HTTP response headers, limited in size and with secrets removed.
-    pub(crate) headers: Option<Vec<AnswerHeader>>,
+    pub(crate) headers: Option<Vec<ResponseHeader>>,
     /// The delay that the destination requested before the next attempt.
     pub(crate) retry_after: Option<Duration>,
 }
@@ -136,7 +136,7 @@ impl Failure {
 /// Receives a sink's events in batches. Each sink type has an implementation.
 pub trait Destination: Send + Sync {
     /// Returns the destination's limits on batching and concurrency, which never change.
-    fn shape(&self) -> DeliveryLimits;
+    fn limits(&self) -> DeliveryLimits;
 
     /// Delivers one lane's events in order. On failure, the caller must treat the whole batch as undelivered.
     ///

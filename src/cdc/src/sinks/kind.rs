@@ -9,7 +9,7 @@ use std::sync::Arc;
 use peat_gateway_config::Secret;
 use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId};
-use peat_gateway_state::query::JournalledEvent;
+use peat_gateway_state::query::JournaledEvent;
 use thiserror::Error;
 
 use super::Destination;
@@ -22,7 +22,7 @@ pub trait Kind {
 
     /// Normalizes the settings for storage. Secrets that users commonly embed in settings, such as a password
     /// in a URL, are moved to the credentials.
-    fn tidy(&mut self, credentials: &mut Option<SinkCredentials>);
+    fn normalize(&mut self, credentials: &mut Option<SinkCredentials>);
 
     /// Validates the settings.
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid>;
@@ -32,7 +32,7 @@ pub trait Kind {
 
     /// Whether certificates in the credentials would be used. If not, they are rejected, so that a plaintext
     /// connection isn't mistaken for an encrypted one.
-    fn takes_certificates(&self) -> bool;
+    fn accepts_certificates(&self) -> bool;
 
     /// Normalizes and validates credentials. All of their fields must be ones that this sink type accepts.
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid>;
@@ -72,11 +72,11 @@ pub struct OpenContext<'o> {
 /// Returns a document's current state as a snapshot or tombstone, or `None` if its formation was deleted.
 /// Blocks the calling thread.
 pub type Documents =
-    Arc<dyn Fn(&AppId, &DocumentKey) -> Result<Option<JournalledEvent>, ReadError> + Send + Sync>;
+    Arc<dyn Fn(&AppId, &DocumentKey) -> Result<Option<JournaledEvent>, ReadError> + Send + Sync>;
 
 impl<'o> OpenContext<'o> {
     /// Returns the context for a destination outside delivery, which has no epoch and no documents.
-    pub fn for_trial(
+    pub fn standalone(
         org: &'o OrgId,
         credentials: &'o SinkCredentials,
         node: &'o NodeSettings,

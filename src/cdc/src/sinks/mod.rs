@@ -39,13 +39,13 @@ use std::sync::Arc;
 use peat_gateway_api_types as api_types;
 use serde::{Deserialize, Serialize};
 
-pub use credential_check::checked_credentials;
+pub use credential_check::validate_credentials;
 pub use destination::{
     AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, Receipt, TEST_KIND,
 };
 pub use kind::NodeSettings;
 pub use kind::{Documents, Invalid, Kind, Open, OpenContext};
-pub use webhook::fresh_signing_secret;
+pub use webhook::generate_signing_secret;
 
 macro_rules! kinds {
     ($($name:ident($folder:ident::$settings:ident) $(needs $feature:literal)?;)*) => {
@@ -127,7 +127,7 @@ impl SinkType {
     }
 
     /// Whether these settings send credentials only to servers that received them under the `old` settings.
-    pub fn stays_with_servers_of(&self, old: &Self) -> bool {
+    pub fn uses_only_servers_of(&self, old: &Self) -> bool {
         self.name() == old.name() && self.kind().servers().is_subset(&old.kind().servers())
     }
 }

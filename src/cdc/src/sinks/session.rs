@@ -42,7 +42,7 @@ struct Session<S: Server> {
 }
 
 impl<S: Server> Destination for Session<S> {
-    fn shape(&self) -> DeliveryLimits {
+    fn limits(&self) -> DeliveryLimits {
         DeliveryLimits {
             lanes: 1,
             attempts_max: 1,

@@ -24,7 +24,7 @@ impl SinkType {
     }
 
     /// Converts a stored form to its API representation.
-    pub fn shown(stored: &SinkKind) -> Value {
+    pub fn to_json(stored: &SinkKind) -> Value {
         match stored {
             SinkKind::Described { kind, settings, .. } => {
                 json!({ kind: serde_json::from_str::<Value>(settings).unwrap_or_default() })
@@ -43,7 +43,7 @@ impl SinkType {
     /// # Errors
     /// This build doesn't understand the settings.
     pub fn read(stored: &SinkKind) -> Result<Self, Invalid> {
-        serde_json::from_value(Self::shown(stored)).map_err(|error| {
+        serde_json::from_value(Self::to_json(stored)).map_err(|error| {
             Invalid::new("", format!("could not read the sink's settings: {error}"))
         })
     }

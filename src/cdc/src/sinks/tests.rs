@@ -10,7 +10,7 @@ fn check(kind: &SinkKind, node: &NodeSettings) -> Result<(), Invalid> {
 }
 
 fn stays_with_server(new: &SinkKind, old: &SinkKind) -> bool {
-    SinkType::read(new).unwrap().stays_with_servers_of(&SinkType::read(old).unwrap())
+    SinkType::read(new).unwrap().uses_only_servers_of(&SinkType::read(old).unwrap())
 }
 
 fn described(kind: &str, settings: Value) -> SinkKind {
@@ -171,7 +171,7 @@ fn settings_are_normalized_and_a_password_in_a_url_moves_to_the_credentials() {
         (webhook("https://a.example/ "), webhook("https://a.example/"), None),
     ] {
         let (mut settings, mut credentials) = (SinkType::read(&given).unwrap(), None);
-        settings.kind_mut().tidy(&mut credentials);
+        settings.kind_mut().normalize(&mut credentials);
         assert_eq!(settings.stored(), stored);
         assert_eq!(
             credentials.unwrap_or_default().password.as_ref().map(|text| text.expose()),

@@ -32,7 +32,7 @@ impl Tls {
             (Some(chain), Some(key)) => {
                 let key = pem::parse_private_key(key.expose().as_bytes())
                     .map_err(|error| invalid_pem("client_key", &error))?;
-                let chain = pem::key_owner_first(certificates("client_certificate", chain)?, &key);
+                let chain = pem::leaf_first(certificates("client_certificate", chain)?, &key);
                 let provider = rustls::crypto::ring::default_provider();
                 let certified =
                     CertifiedKey::from_der(chain, key.clone_key(), &provider).map_err(|error| {

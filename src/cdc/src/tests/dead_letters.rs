@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::FutureExt;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::command::SinkNews;
+use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::record::{
-    DeliveryOrder, HaltCause, LETTERS_MAX, LetterState, Sink, SinkKind, Trouble,
+    DeliveryOrder, HaltCause, DEAD_LETTERS_MAX, DeadLetterState, Sink, SinkKind, DeliveryFailure,
 };
 
 use super::{MemoryJournal, Run, Scripted, eventually};
@@ -41,7 +41,7 @@ fn documents(names: &[&str]) -> Vec<String> {
 }
 
 /// Waits until the cursor reaches the end and the dead letters match `expected`.
-async fn wait_for_dead_letters(journal: &MemoryJournal, expected: &[(u64, LetterState)]) {
+async fn wait_for_dead_letters(journal: &MemoryJournal, expected: &[(u64, DeadLetterState)]) {
     eventually("the dead letters match", async || {
         let cursor = journal.committed();
         let state = journal.state.lock().unwrap();
@@ -100,7 +100,7 @@ async fn with_relaxed_order_only_the_rejected_event_is_dead_lettered() {
     }));
     journal.append(&documents(&["a", "a", "a"]));
     let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
-    wait_for_dead_letters(&journal, &[(2, LetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(2, DeadLetterState::Refused)]).await;
     journal.redrive(&[2]);
     wait_for_dead_letters(&journal, &[]).await;
     run.stop().await;
@@ -121,7 +121,7 @@ async fn event_that_keeps_failing_while_others_succeed_is_dead_lettered() {
     .await;
     assert!(journal.state.lock().unwrap().dead_letters.is_empty());
     journal.append(&documents(&["a"]));
-    wait_for_dead_letters(&journal, &[(1, LetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Refused)]).await;
     run.stop().await;
 }
 
@@ -148,7 +148,7 @@ async fn dead_letters_survive_failed_reports_to_the_cluster() {
     journal.state.lock().unwrap().commit_failures = 2;
     journal.append(&documents(&["bad", "a", "bad"]));
     let run = Run::start(&journal, &sink, scripted as _);
-    wait_for_dead_letters(&journal, &[(1, LetterState::Refused), (3, LetterState::Due)]).await;
+    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Refused), (3, DeadLetterState::Due)]).await;
     run.stop().await;
 }
 
@@ -159,7 +159,7 @@ async fn event_is_dead_lettered_after_the_configured_number_of_attempts() {
     journal.append(&documents(&["bad"]));
     let run =
         Run::start(&journal, &Sink { attempts_max: Some(3), ..sink }, Arc::clone(&scripted) as _);
-    wait_for_dead_letters(&journal, &[(1, LetterState::Refused)]).await;
+    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Refused)]).await;
     run.stop().await;
     assert_eq!(scripted.attempts.lock().unwrap().len(), 3);
 }
@@ -167,7 +167,7 @@ async fn event_is_dead_lettered_after_the_configured_number_of_attempts() {
 async fn wait_for_halt(journal: &MemoryJournal, cause: HaltCause) {
     eventually("the sink is halted", async || {
         let reports = &journal.state.lock().unwrap().reports;
-        if reports.contains(&SinkNews::Halted(cause)) {
+        if reports.contains(&SinkUpdate::Halted(cause)) {
             Ok(())
         } else {
             Err(format!("{:?}", reports.last()))
@@ -179,17 +179,17 @@ async fn wait_for_halt(journal: &MemoryJournal, cause: HaltCause) {
 #[tokio::test]
 async fn full_dead_letter_queue_suspends_the_sink_without_skipping_events() {
     let (journal, sink) = journal();
-    journal.append(&vec!["bad".to_owned(); LETTERS_MAX as usize + 5]);
+    journal.append(&vec!["bad".to_owned(); DEAD_LETTERS_MAX as usize + 5]);
     let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Rejected).0);
     wait_for_halt(&journal, HaltCause::LettersFull).await;
-    assert_eq!(run.stop().await.acknowledged, LETTERS_MAX);
+    assert_eq!(run.stop().await.acknowledged, DEAD_LETTERS_MAX);
 }
 
 #[tokio::test]
 async fn five_days_of_failures_across_leaders_disable_a_sink() {
     let (journal, sink) = journal();
     journal.append(&documents(&["bad"]));
-    let failure = Trouble {
+    let failure = DeliveryFailure {
         since: unix_ms() - FAILING_MS_MAX,
         status: None,
         reason: "no".into(),

@@ -22,9 +22,9 @@ pub(crate) struct Flaky {
 }
 
 impl Destination for Flaky {
-    fn shape(&self) -> DeliveryLimits {
+    fn limits(&self) -> DeliveryLimits {
         // Small batches, so that there are many attempts to fail.
-        let limits = self.inner.shape();
+        let limits = self.inner.limits();
         DeliveryLimits { batch_events: limits.batch_events.min(9), ..limits }
     }
 
@@ -56,8 +56,8 @@ pub(crate) struct Rejecting {
 }
 
 impl Destination for Rejecting {
-    fn shape(&self) -> DeliveryLimits {
-        self.inner.shape()
+    fn limits(&self) -> DeliveryLimits {
+        self.inner.limits()
     }
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
@@ -111,7 +111,7 @@ impl Scripted {
 }
 
 impl Destination for Scripted {
-    fn shape(&self) -> DeliveryLimits {
+    fn limits(&self) -> DeliveryLimits {
         self.limits
     }
 

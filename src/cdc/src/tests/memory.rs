@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use peat_gateway_cluster::Changes;
-use peat_gateway_state::command::{CursorAdvance, LetterReport, SinkNews};
+use peat_gateway_state::command::{CursorAdvance, DeadLetterReport, SinkUpdate};
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
-use peat_gateway_state::query::JournalledEvent;
+use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
-    CURSOR_RANGES_MAX, Cursor, DeadLetter, EventKind, JournalEvent, LetterState, Sink, SinkFilter,
+    CURSOR_RANGES_MAX, Cursor, DeadLetter, EventKind, JournalEvent, DeadLetterState, Sink, SinkFilter,
     SinkKind, event_id,
 };
-use peat_gateway_state::{ReadError, Reader, Refusal, RefusalKind};
+use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
@@ -38,7 +38,7 @@ pub(crate) struct MemoryJournal {
 
 #[derive(Default)]
 pub(crate) struct State {
-    pub(crate) events: Vec<JournalledEvent>,
+    pub(crate) events: Vec<JournaledEvent>,
     pub(crate) last: u64,
     pub(crate) trimmed: u64,
     document_sequences: BTreeMap<String, u64>,
@@ -50,7 +50,7 @@ pub(crate) struct State {
     /// Whether failed events can be dead-lettered.
     pub(crate) supports_dead_letters: bool,
     /// The dead letters, each with its event.
-    pub(crate) dead_letters: BTreeMap<u64, (DeadLetter, JournalledEvent)>,
+    pub(crate) dead_letters: BTreeMap<u64, (DeadLetter, JournaledEvent)>,
     pub(crate) retention_ms: u64,
     /// The number of rows above which the journal is considered nearly full.
     pub(crate) rows_max: u64,
@@ -61,7 +61,7 @@ pub(crate) struct State {
     /// The number of event reads.
     pub(crate) reads: u64,
     /// The sink reports received.
-    pub(crate) reports: Vec<SinkNews>,
+    pub(crate) reports: Vec<SinkUpdate>,
     pub(crate) violations: Vec<String>,
 }
 
@@ -130,7 +130,7 @@ impl MemoryJournal {
                 provenance: None,
                 wrapping: None,
             };
-            state.events.push(JournalledEvent { sequence, event });
+            state.events.push(JournaledEvent { sequence, event });
         }
         let last = state.last;
         drop(state);
@@ -143,7 +143,7 @@ impl MemoryJournal {
         let mut state = self.state.lock().unwrap();
         for (sequence, (dead_letter, _)) in &mut state.dead_letters {
             if sequences.is_empty() || sequences.contains(sequence) {
-                dead_letter.state = LetterState::Due;
+                dead_letter.state = DeadLetterState::Due;
             }
         }
         drop(state);
@@ -173,7 +173,7 @@ impl MemoryJournal {
 }
 
 impl State {
-    fn update_dead_letters(&mut self, report: LetterReport) {
+    fn update_dead_letters(&mut self, report: DeadLetterReport) {
         for entry in report.set_aside {
             let found = self.events.iter().find(|event| event.sequence == entry.sequence);
             let Some(event) = found.cloned() else {
@@ -186,7 +186,7 @@ impl State {
                 app_id: event.event.app_id.clone(),
                 document: event.event.document.clone(),
                 event_id: event.event.event_id,
-                state: if was_attempted { LetterState::Refused } else { LetterState::Due },
+                state: if was_attempted { DeadLetterState::Refused } else { DeadLetterState::Due },
                 attempts: entry.attempts,
                 answer: entry.answer,
                 answer_headers: entry.answer_headers,
@@ -202,7 +202,7 @@ impl State {
         report.delivered.iter().for_each(|sequence| drop(self.dead_letters.remove(sequence)));
         for entry in report.refused {
             if let Some((dead_letter, _)) = self.dead_letters.get_mut(&entry.sequence) {
-                dead_letter.state = LetterState::Refused;
+                dead_letter.state = DeadLetterState::Refused;
                 dead_letter.attempts += entry.attempts;
             }
         }
@@ -228,7 +228,7 @@ impl State {
                 sequence <= acknowledged
                     || ahead.iter().any(|(first, last)| (*first..=*last).contains(&sequence))
             };
-            for JournalledEvent { sequence, event } in &self.events {
+            for JournaledEvent { sequence, event } in &self.events {
                 let is_ours = filter.matches(&event.app_id, &event.document, event.kind);
                 if is_ours && covers(*sequence) && !known.contains(sequence) {
                     violations.push(format!("cursor {acknowledged} {ahead:?} passes {sequence}"));
@@ -267,7 +267,7 @@ impl Journal for MemoryJournal {
         unreachable!("this journal has no documents: catching up is tested with real nodes")
     }
 
-    async fn report(&self, _sink: &Sink, reports: SinkNews) -> Result<(), WorkError> {
+    async fn report(&self, _sink: &Sink, reports: SinkUpdate) -> Result<(), WorkError> {
         self.state.lock().unwrap().reports.push(reports);
         Ok(())
     }
@@ -276,7 +276,7 @@ impl Journal for MemoryJournal {
         Ok(self.state.lock().unwrap().cursors.get(sink).cloned().unwrap_or_default())
     }
 
-    fn events(&self, _org: &OrgId, after: u64) -> Result<Vec<JournalledEvent>, ReadError> {
+    fn events(&self, _org: &OrgId, after: u64) -> Result<Vec<JournaledEvent>, ReadError> {
         let mut state = self.state.lock().unwrap();
         state.reads += 1;
         let found = state.events.iter().filter(|e| e.sequence > after).take(READ_EVENTS_MAX);
@@ -313,7 +313,7 @@ impl Journal for MemoryJournal {
         _org: &OrgId,
         _sink: &SinkId,
         sequence: u64,
-    ) -> Result<Option<JournalledEvent>, ReadError> {
+    ) -> Result<Option<JournaledEvent>, ReadError> {
         let state = self.state.lock().unwrap();
         Ok(state.dead_letters.get(&sequence).map(|(_, event)| event.clone()))
     }
@@ -321,7 +321,7 @@ impl Journal for MemoryJournal {
     async fn update_dead_letters(
         &self,
         _sink: &Sink,
-        report: LetterReport,
+        report: DeadLetterReport,
         _: UnjournaledEvents,
     ) -> Result<(), WorkError> {
         let mut state = self.state.lock().unwrap();
@@ -361,8 +361,8 @@ impl Journal for MemoryJournal {
             .map(|sink| state.cursors[&sink.sink_id].acknowledged)
             .min();
         if slowest.is_some_and(|slowest| slowest < through) {
-            return Err(WorkError::Rejected(Refusal::new(
-                RefusalKind::Conflict,
+            return Err(WorkError::Rejected(Rejection::new(
+                RejectionKind::Conflict,
                 "journal_in_use",
                 "in use",
             )));

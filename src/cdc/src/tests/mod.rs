@@ -33,7 +33,7 @@ pub(crate) fn open(
     let credentials = credentials.map(SinkCredentials::from_json).transpose();
     let credentials = credentials.map_err(|error| error.to_string())?.unwrap_or_default();
     let org = memory::org();
-    let context = OpenContext { epoch, ..OpenContext::for_trial(&org, &credentials, node) };
+    let context = OpenContext { epoch, ..OpenContext::standalone(&org, &credentials, node) };
     serde_json::from_value::<SinkType>(sink_type)
         .unwrap()
         .open(&context)

@@ -137,7 +137,7 @@ struct Worker<J> {
 
 impl<J: Journal> Worker<J> {
     fn new(context: WorkerContext<J>) -> Self {
-        let limits = context.destination.shape();
+        let limits = context.destination.limits();
         Self {
             progress: Progress::resume(&context.cursor),
             dead_letters: DeadLetterSync::new(

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_api_types::audit::verify::Verifier;
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_cluster::saved_text::{decode, trim};
 use peat_gateway_config::path_argument;
 use peat_gateway_state::ids::PublicKey;
@@ -57,7 +57,7 @@ impl Files {
             read(path, |entry| verifier.add(entry))?;
         }
         for path in &self.checkpoints {
-            read(path, |entry| verifier.witness(entry))?;
+            read(path, |entry| verifier.add_checkpoint(entry))?;
         }
         let mut reports = verifier.finish(!self.checkpoints.is_empty());
         reports.retain(|report| org.is_none_or(|org| report.chain == org));
@@ -74,7 +74,7 @@ impl Files {
         {
             return Err(Failure::new(
                 Exit::Failed,
-                format!("could not verify the chain {}: {fault}", with_marks(chain)),
+                format!("could not verify the chain {}: {fault}", replace_invisible(chain)),
             ));
         }
         if self.key.is_none() && self.checkpoints.is_empty() {
@@ -100,7 +100,7 @@ fn read(path: &Path, mut take: impl FnMut(AuditEntryView)) -> Result<(), Failure
                 ));
             }
             line => take(serde_json::from_str(line).map_err(|error| {
-                let why = with_marks(&error.to_string());
+                let why = replace_invisible(&error.to_string());
                 Failure::new(
                     Exit::Failed,
                     format!("line {number} of {} is not an audit entry: {why}", path.display()),

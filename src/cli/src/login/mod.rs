@@ -7,7 +7,7 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::SignInMethodsQuery;
 use peat_gateway_api_types::{ProviderKind, RedeemBody, Redeemed, SignOutBody};
 use peat_gateway_client::{Client, Error, requests};
@@ -118,7 +118,7 @@ async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Fai
         )),
         several => Err(Failure::new(
             Exit::Usage,
-            format!("specify one of these with --provider: {}", with_marks(&several.join(", "))),
+            format!("specify one of these with --provider: {}", replace_invisible(&several.join(", "))),
         )),
     }
 }
@@ -147,5 +147,5 @@ async fn with_device_code(client: &Client, provider: &str) -> Result<Redeemed, F
 
 /// Prints an instruction for the user. Parts of it come from the provider, so control characters are replaced.
 fn print_instruction(line: &str) {
-    drop(writeln!(std::io::stderr(), "{}", with_marks(line)));
+    drop(writeln!(std::io::stderr(), "{}", replace_invisible(line)));
 }

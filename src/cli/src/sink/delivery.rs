@@ -1,6 +1,6 @@
 //! `sink cursor`, `status`, `attempts` and `test`: delivery status and diagnostics.
 
-use peat_gateway_api_types::invisible_chars::with_marks;
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{AttemptView, CursorView, SinkBody, SinkStatus, SinkView};
 use peat_gateway_client::requests;
 
@@ -93,6 +93,6 @@ fn check_delivered(attempt: &AttemptView) -> Result<(), Failure> {
     if attempt.delivered {
         return Ok(());
     }
-    let response = with_marks(&attempt.answer);
+    let response = replace_invisible(&attempt.answer);
     Err(Failure::new(Exit::Failed, format!("the test event was not delivered: {response}")))
 }

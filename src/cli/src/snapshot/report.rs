@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use peat_gateway_cluster::backup::{Backup, Inspection, Made, NewCluster};
+use peat_gateway_cluster::backup::{Backup, Inspection, RestoreOutcome, NewCluster};
 use serde_json::{Value, json};
 
 use crate::output::{self, Column, Format};
@@ -100,11 +100,11 @@ fn inspection_json(inspection: &Inspection) -> Value {
 /// restored with, and is `None` if the state came from a node's disk.
 pub(crate) fn render_outcome(
     format: Format,
-    outcome: &Made,
+    outcome: &RestoreOutcome,
     data_dir: &Path,
     backup: Option<Backup>,
 ) -> String {
-    let Made::New(new) = outcome else {
+    let RestoreOutcome::New(new) = outcome else {
         let text = "an earlier attempt was interrupted in its final step and has now been completed; nothing \
                     else was changed";
         return match format {

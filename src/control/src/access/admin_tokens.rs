@@ -28,7 +28,7 @@ impl Tokens {
     }
 
     /// Returns whether the presented token is in the set. Compares against every token in constant time.
-    pub fn contain(&self, presented: &str) -> bool {
+    pub fn contains(&self, presented: &str) -> bool {
         let digest: [u8; 32] = Sha256::digest(presented.as_bytes()).into();
         let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let found = kept.iter().fold(Choice::from(0), |found, token| found | token.ct_eq(&digest));

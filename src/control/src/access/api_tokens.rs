@@ -38,7 +38,7 @@ pub struct NewApiToken {
 }
 
 /// A token and its new secret. The response to a retry has no secret, because only the hash is stored.
-pub type MadeApiToken = (ApiToken, Option<Secret>);
+pub type CreatedApiToken = (ApiToken, Option<Secret>);
 
 /// Manages API tokens.
 #[derive(Clone)]
@@ -59,7 +59,7 @@ impl ApiTokens {
         &self,
         call: &Call,
         new: NewApiToken,
-    ) -> Result<Reply<MadeApiToken>, Error> {
+    ) -> Result<Reply<CreatedApiToken>, Error> {
         authorize_grant(call, &new.grant)?;
         let id = ulid::Ulid::generate().to_string();
         let secret = Secret::random(
@@ -92,7 +92,7 @@ impl ApiTokens {
         expected_revision: Option<u64>,
         valid_for_ms: Option<u64>,
         overlap_ms: Option<u64>,
-    ) -> Result<Reply<MadeApiToken>, Error> {
+    ) -> Result<Reply<CreatedApiToken>, Error> {
         let id = authorize_change::<ApiToken>(call, token)?;
         let present = query::scoped::<ApiToken>(self.store.read(call).await?.reader(), &id)?;
         authorize_grant(call, &present.ok_or_else(|| Error::not_found("API token", token))?.grant)?;
@@ -132,7 +132,7 @@ impl ApiTokens {
     }
 }
 
-fn with_secret(reply: Reply<Outcome>, secret: Secret) -> Result<Reply<MadeApiToken>, Error> {
+fn with_secret(reply: Reply<Outcome>, secret: Secret) -> Result<Reply<CreatedApiToken>, Error> {
     let Outcome::ApiToken(token) = reply.value else {
         return Err(unexpected(&reply.value));
     };

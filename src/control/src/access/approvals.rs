@@ -4,7 +4,7 @@
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::ScopedId;
-use peat_gateway_state::record::{Approval, GuardedAct};
+use peat_gateway_state::record::{Approval, GuardedAction};
 use peat_gateway_state::{Outcome, query};
 
 use super::{Caller, Operation, Resource, SignedIn, authorize};
@@ -73,7 +73,7 @@ impl Approvals {
         &self,
         call: &Call,
         org: &str,
-        act: GuardedAct,
+        act: GuardedAction,
         reason: String,
     ) -> Result<Reply<Approval>, Error> {
         authorize_action(&call.caller, org, &act)?;
@@ -152,12 +152,12 @@ impl Approvals {
     }
 }
 
-fn authorize_action(caller: &Caller, org: &str, act: &GuardedAct) -> Result<(), Error> {
+fn authorize_action(caller: &Caller, org: &str, act: &GuardedAction) -> Result<(), Error> {
     let operation = match act {
-        GuardedAct::DeleteOrganization => Operation::DeleteOrganization,
-        GuardedAct::ExportCredentials(_) => Operation::ExportCredentials,
-        GuardedAct::EjectNode { .. } => Operation::RevokeCertificate,
-        GuardedAct::LiftRule => Operation::ChangeAccess,
+        GuardedAction::DeleteOrganization => Operation::DeleteOrganization,
+        GuardedAction::ExportCredentials(_) => Operation::ExportCredentials,
+        GuardedAction::EjectNode { .. } => Operation::RevokeCertificate,
+        GuardedAction::LiftRule => Operation::ChangeAccess,
     };
     authorize(caller, operation, Resource::of(Some(&org_id(org)?), act.formation()))
 }

@@ -66,7 +66,7 @@ fn readable_ranges(call: &Call, listing: &Listing) -> Result<Vec<KeyRange>, Erro
         return Ok(vec![keys::organization_range(&org_id(org)?)]);
     }
     let Err(denied) = check(Resource::Platform) else {
-        return Ok(vec![keys::whole_space()]);
+        return Ok(vec![keys::full_range()]);
     };
     let own = call
         .caller

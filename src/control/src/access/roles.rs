@@ -18,7 +18,7 @@ use crate::{Call, Error, Page, Reply, existing_organization, unexpected};
 
 /// An access check: whether a person would be allowed to perform an operation.
 #[derive(Debug)]
-pub struct Question {
+pub struct AccessCheck {
     /// The identity provider that the person signs in with.
     pub provider: ScopedId,
     /// The person's name at that provider.
@@ -33,9 +33,9 @@ pub struct Question {
     pub app_id: Option<AppId>,
 }
 
-/// The result of a [`Question`].
+/// The result of a [`AccessCheck`].
 #[derive(Debug)]
-pub struct Verdict {
+pub struct AccessDecision {
     /// The bindings that allow the operation. Empty if it is denied.
     pub allowed_by: Vec<RoleBinding>,
     /// A human-readable reason that the operation is allowed or denied.
@@ -84,7 +84,7 @@ impl Roles {
     ) -> Result<Reply<RoleBinding>, Error> {
         authorize_grant(call, &grant)?;
         grant
-            .check(Some(&grantee.provider), &grantee.name)
+            .validate(Some(&grantee.provider), &grantee.name)
             .map_err(|why| Error::field(code::INVALID_GRANT, "/role", why))?;
         let snapshot = self.store.read(call).await?;
         provider(snapshot.reader(), &grantee.provider)?;
@@ -126,9 +126,9 @@ impl Roles {
     pub async fn check_access(
         &self,
         call: &Call,
-        request: Question,
-    ) -> Result<Reply<Verdict>, Error> {
-        let Question { provider: at, name, groups, operation, org_id, app_id } = request;
+        request: AccessCheck,
+    ) -> Result<Reply<AccessDecision>, Error> {
+        let AccessCheck { provider: at, name, groups, operation, org_id, app_id } = request;
         authorize(&call.caller, Operation::ReadAccess, Resource::owner(org_id.as_ref()))?;
         if let Some(org) = &at.org {
             authorize(&call.caller, Operation::ReadAccess, Resource::owner(Some(org)))?;
@@ -171,7 +171,7 @@ impl Roles {
                 format!("no role of {} includes {permission} here{unknown}", person.principal())
             }
         };
-        Ok(Reply { value: Verdict { allowed_by, reason }, index: snapshot.index() })
+        Ok(Reply { value: AccessDecision { allowed_by, reason }, index: snapshot.index() })
     }
 }
 

@@ -3,7 +3,7 @@
 pub use peat_gateway_api_types::DeviceAdmission;
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_state::ids::MeshNodeId;
-use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Certificate, Grounds};
+use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Certificate, AdmissionBasis};
 use peat_gateway_state::{Reader, query};
 
 use super::{Audit, Chain, readable_chain};
@@ -45,7 +45,7 @@ fn from_entry(chain: &Chain, node: &MeshNodeId, entry: AuditEntry) -> DeviceAdmi
         admitted_at: entry.time,
         grounds: detail("grounds").unwrap_or_default(),
         public_key: detail("public_key").unwrap_or_default(),
-        entry: AuditEntryView::of(chain.org.as_ref(), entry),
+        entry: AuditEntryView::from_entry(chain.org.as_ref(), entry),
     }
 }
 
@@ -67,7 +67,7 @@ fn from_legacy_entry(
     let admitted_by = match grounds {
         // The marks for the policy and the delegate are newer than this admission, so they would identify the
         // wrong person.
-        Grounds::Open | Grounds::Delegate(_) => None,
+        AdmissionBasis::Open | AdmissionBasis::Delegate(_) => None,
         _ => query::admitted_by(reader, certificate, &entry.actor.principal)?,
     };
     let (grounds, public_key) = (grounds.word().to_owned(), certificate.subject.to_string());

@@ -51,7 +51,7 @@ impl Checkpoints {
         }
         let entry = query::marked_entry(snapshot.reader(), chain, AuditMark::Checkpoint)?;
         let entry = entry.ok_or_else(|| Error::not_found("organization", chain_name(chain)))?;
-        Ok(Reply { value: AuditEntryView::of(chain, entry), index: snapshot.index() })
+        Ok(Reply { value: AuditEntryView::from_entry(chain, entry), index: snapshot.index() })
     }
 
     /// Leader task that signs the chains once per `interval`, indefinitely. Cancel-safe.

@@ -49,7 +49,7 @@ impl AuditForwarding {
         node.file_sink_root.push(AUDIT_APP_ID);
         let mut tasks = BTreeMap::new();
         while work.shutdown.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
-            let forwardings = match work.look(query::forwardings).await {
+            let forwardings = match work.read(query::forwardings).await {
                 Ok(forwardings) => forwardings,
                 Err(error) => {
                     tracing::error!(%error, "failed to read the audit forwarding configuration");
@@ -60,7 +60,7 @@ impl AuditForwarding {
                 forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
             let notice =
                 || format!("{failing} failing; run `peat-gateway audit forward show` for details");
-            notices.note(NOTICE, (failing > 0).then(notice));
+            notices.set(NOTICE, (failing > 0).then(notice));
             let mut previous = std::mem::take(&mut tasks);
             for forwarding in forwardings {
                 let revision = forwarding.revision;
@@ -76,7 +76,7 @@ impl AuditForwarding {
                 tasks.insert(revision, task);
             }
         }
-        notices.note(NOTICE, None);
+        notices.set(NOTICE, None);
     }
 }
 
@@ -117,7 +117,7 @@ impl Forwarder {
             None => destination.insert(self.open().await?),
         };
         let (forwarding, began) = (self.forwarding.clone(), Instant::now());
-        let backlogs = self.work.look(move |view| backlogs(view, &forwarding)).await?;
+        let backlogs = self.work.read(move |view| backlogs(view, &forwarding)).await?;
         let mut idle = POLL_INTERVAL.max(began.elapsed() * IDLE_FACTOR);
         if backlogs.is_empty() && self.forwarding.failure.is_some() {
             self.report(None, None).await?;
@@ -139,7 +139,7 @@ impl Forwarder {
         let opening = OpenContext {
             writer: format!("{AUDIT_APP_ID}/{org}"),
             epoch: self.work.fence.epoch.unwrap_or_default(),
-            ..OpenContext::for_trial(&org, &credentials, &self.node)
+            ..OpenContext::standalone(&org, &credentials, &self.node)
         };
         Ok(SinkType::read(&self.forwarding.settings.sink_type)?.open(&opening)?)
     }
@@ -153,8 +153,8 @@ impl Forwarder {
         let (unread, checkpoints_only) =
             (backlog.clone(), self.forwarding.settings.checkpoints_only);
         let (events, reached) =
-            self.work.look(move |view| unread.next(view, checkpoints_only)).await?;
-        let shape = destination.shape();
+            self.work.read(move |view| unread.next(view, checkpoints_only)).await?;
+        let shape = destination.limits();
         let largest = events.iter().map(|event| event.body.len()).max().unwrap_or(1);
         let mut acknowledged = None;
         for batch in events.chunks(shape.batch_events.min(shape.batch_bytes / largest).max(1)) {
@@ -241,7 +241,7 @@ fn backlogs(view: &dyn Reader, forwarding: &Forwarding) -> Result<Vec<Backlog>, 
             match (query::audit_mark(view, owner, AuditMark::Forwarded(chain.as_ref()))?, owner) {
                 (Some(reached), _) => reached + 1,
                 (None, Some(org)) => {
-                    query::founding_entry(view, org)?.map_or(u64::MAX, |entry| entry.number)
+                    query::creation_entry(view, org)?.map_or(u64::MAX, |entry| entry.number)
                 }
                 (None, None) => 1,
             };
@@ -258,7 +258,7 @@ fn delivery(chain: Option<&OrgId>, entry: AuditEntry) -> Delivery {
         document: DocumentKey::from_trusted(chain_name(chain)),
         kind: AUDIT_KIND,
         observed_at: entry.time,
-        body: json!(AuditEntryView::of(chain, entry)).to_string().into(),
+        body: json!(AuditEntryView::from_entry(chain, entry)).to_string().into(),
         // Entries are numbered per chain, so a destination must deduplicate by ID rather than by position.
         is_letter: true,
         unjournalled: None,

@@ -56,7 +56,7 @@ impl Audit {
         let entry = query::audit_entry(snapshot.reader(), org.as_ref(), number)?
             .filter(|_| number >= first);
         let entry = entry.ok_or_else(|| Error::not_found("audit entry", &number.to_string()))?;
-        Ok(Reply { value: AuditEntryView::of(org.as_ref(), entry), index: snapshot.index() })
+        Ok(Reply { value: AuditEntryView::from_entry(org.as_ref(), entry), index: snapshot.index() })
     }
 
     /// Returns a chain's bounds and its newest checkpoint.
@@ -102,7 +102,7 @@ async fn readable_chain(
     if let Some(org) = &org {
         let readable = match call.caller.may(Operation::ReadAudit, Resource::Platform) {
             true => (head.number > 0).then_some(1),
-            false => query::founding_entry(snapshot.reader(), org)?.map(|entry| entry.number),
+            false => query::creation_entry(snapshot.reader(), org)?.map(|entry| entry.number),
         };
         first = readable.ok_or_else(|| Error::not_found("organization", org.as_str()))?;
     }

@@ -10,7 +10,7 @@ use peat_gateway_state::{Reader, query};
 use super::{Audit, Chain, authorize_reading, readable_chain};
 use crate::access::{Authenticator, Caller};
 use crate::store::Store;
-use crate::{Call, Error, Reply, refusals};
+use crate::{Call, Error, Reply, rejections};
 
 /// Maximum number of entries scanned per request. The response indicates where to continue.
 const SCANNED_ENTRIES_MAX: u64 = 10_000;
@@ -128,7 +128,7 @@ impl Audit {
             if own.first > 1 {
                 // Rejections are written up to one window late, so those in the first window may belong to the
                 // previous organization with this ID.
-                let window_ms = refusals::WINDOW.as_secs() * 1000;
+                let window_ms = rejections::WINDOW.as_secs() * 1000;
                 let creation = query::audit_entry(reader, own.org.as_ref(), own.first)?;
                 search.from = search.from.max(creation.map(|entry| entry.time + window_ms));
             }

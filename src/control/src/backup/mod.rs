@@ -153,7 +153,7 @@ impl Schedule {
                     .iter()
                     .any(|alarm| ["damaged", "state_differs"].contains(&alarm.code.as_str()));
             if let Some(cluster_id) = self.handle.cluster_id()
-                && (is_wanted || self.handle.ready().is_ok())
+                && (is_wanted || self.handle.check_readiness().is_ok())
             {
                 return Some(cluster_id);
             }

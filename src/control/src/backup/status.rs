@@ -44,7 +44,7 @@ impl BackupControl {
     }
 
     /// Requests an immediate snapshot. Requests that arrive during a snapshot are all served by the next one.
-    pub fn order(&self) {
+    pub fn request(&self) {
         self.progress.send_modify(|progress| progress.requests += 1);
     }
 

@@ -3,22 +3,22 @@
 use peat_gateway_cluster::Consistency;
 use peat_gateway_state::command::EndProviderSessions;
 use peat_gateway_state::record::{
-    ApiToken, Approval, Grant, Grantee, GuardedAct, Person, RoleBinding, Session, TimedHash,
+    ApiToken, Approval, Grant, Grantee, GuardedAction, Person, RoleBinding, Session, TimedHash,
 };
 
-use crate::access::api_tokens::{MadeApiToken, NewApiToken};
-use crate::access::roles::{Question, Verdict};
+use crate::access::api_tokens::{CreatedApiToken, NewApiToken};
+use crate::access::roles::{AccessCheck, AccessDecision};
 use crate::access::{Credential, Listing, Secret};
 use crate::{Call, Caller, Error, Page, Reply, Service};
 
 delegate! {
     async:
     create_api_token(call: &Call, new: NewApiToken)
-        -> Result<Reply<MadeApiToken>, Error> = api_tokens.create;
+        -> Result<Reply<CreatedApiToken>, Error> = api_tokens.create;
     rotate_api_token(
         call: &Call, token: &str, expected_revision: Option<u64>, valid_for_ms: Option<u64>,
         overlap_ms: Option<u64>
-    ) -> Result<Reply<MadeApiToken>, Error> = api_tokens.rotate;
+    ) -> Result<Reply<CreatedApiToken>, Error> = api_tokens.rotate;
     delete_api_token(call: &Call, token: &str) -> Result<Reply<()>, Error> = api_tokens.delete;
     api_tokens(call: &Call, listing: &Listing)
         -> Result<Reply<Page<ApiToken>>, Error> = api_tokens.list;
@@ -27,7 +27,7 @@ delegate! {
     set_two_person_rule(call: &Call, org: &str, enabled: bool)
         -> Result<Reply<bool>, Error> = approvals.set_two_person_rule;
     approvals(call: &Call, org: &str) -> Result<Reply<Vec<Approval>>, Error> = approvals.list;
-    request_approval(call: &Call, org: &str, act: GuardedAct, reason: String)
+    request_approval(call: &Call, org: &str, act: GuardedAction, reason: String)
         -> Result<Reply<Approval>, Error> = approvals.request;
     approve_act(call: &Call, org: &str, approval: &str)
         -> Result<Reply<Approval>, Error> = approvals.approve;
@@ -43,7 +43,7 @@ delegate! {
     withdraw_role(call: &Call, binding: &str) -> Result<Reply<()>, Error> = roles.revoke;
     role_bindings(call: &Call, listing: &Listing)
         -> Result<Reply<Page<RoleBinding>>, Error> = roles.list;
-    try_out(call: &Call, question: Question) -> Result<Reply<Verdict>, Error> = roles.check_access;
+    try_out(call: &Call, question: AccessCheck) -> Result<Reply<AccessDecision>, Error> = roles.check_access;
     open_session(
         call: &Call, person: Person, proof: Option<TimedHash>, provider_session: Option<String>
     ) -> Result<Reply<Secret>, Error> = sessions.create;

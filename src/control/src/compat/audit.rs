@@ -5,15 +5,15 @@ use std::time::Duration;
 use peat_gateway_api_types::DeviceAdmission;
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
-use peat_gateway_state::command::RefusalRecord;
+use peat_gateway_state::command::RejectionRecord;
 use peat_gateway_state::query::AuditVerdict;
 use peat_gateway_state::record::{Checkpoint, ForwardingSettings};
 
 use crate::audit::Chain;
 use crate::audit::forwarding::ForwardingStatus;
 use crate::audit::search::{AuditCount, AuditPage, Export, Search};
-use crate::refusals::FailedRequest;
-use crate::{Call, Error, Refusals, Reply, Service};
+use crate::rejections::FailedRequest;
+use crate::{Call, Error, RejectionCounts, Reply, Service};
 
 delegate! {
     async:
@@ -36,7 +36,7 @@ delegate! {
         -> Result<Reply<(Chain, Option<Checkpoint>)>, Error> = audit.status;
     verify_audit(call: &Call, org: Option<&str>)
         -> Result<Reply<AuditVerdict>, Error> = audit.verify;
-    record_refusals(batch: &str, refusals: Vec<RefusalRecord>)
+    record_refusals(batch: &str, refusals: Vec<RejectionRecord>)
         -> Result<(), Error> = rejections.write;
     count_audit(call: &Call, org: Option<&str>, search: Search, scanned_max: u64)
         -> Result<Reply<AuditCount>, Error> = audit.count;
@@ -50,5 +50,5 @@ delegate! {
 }
 
 delegate! {
-    refusals() -> &Refusals = rejections.counts;
+    refusals() -> &RejectionCounts = rejections.counts;
 }

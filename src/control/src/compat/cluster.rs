@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::{JobKind, JobView, Vitals};
-use peat_gateway_cluster::{MembershipChanged, MembershipOrder, NodeHealth, NodeStatus, Raised};
+use peat_gateway_cluster::{MembershipChanged, MembershipCommand, NodeHealth, NodeStatus, VersionRaised};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::ids::NodeId;
@@ -28,7 +28,7 @@ delegate! {
     keys_in_use(call: &Call) -> Result<Reply<BTreeMap<String, u64>>, Error> = keys.usage;
     rotate_keys(call: &Call, rows_per_second: u32) -> Result<Reply<KeyRewrap>, Error> = keys.rotate;
     rewrap_keys(call: &Call, rows_per_second: u32) -> Result<Reply<KeyRewrap>, Error> = keys.rewrap;
-    change_members(call: &Call, order: MembershipOrder, expected: Option<u64>)
+    change_members(call: &Call, order: MembershipCommand, expected: Option<u64>)
         -> Result<Reply<MembershipChanged>, Error> = members.change;
     found_cluster(call: &Call) -> Result<Reply<()>, Error> = members.bootstrap;
     join_cluster(call: &Call, addresses: &[String]) -> Result<Reply<()>, Error> = members.join;
@@ -40,7 +40,7 @@ delegate! {
     save_snapshot(call: &Call) -> Result<Reply<SnapshotSource>, Error> = snapshots.export;
     cluster_status(call: &Call) -> Result<Reply<ClusterStatus>, Error> = status.cluster;
     finish_upgrade(call: &Call, without: Vec<NodeId>)
-        -> Result<Reply<Raised>, Error> = upgrades.finish;
+        -> Result<Reply<VersionRaised>, Error> = upgrades.finish;
     vitals(call: &Call) -> Result<Survey<Vitals>, Error> = nodes.vitals;
     backups(call: &Call) -> Result<Survey<Option<BackupStatus>>, Error> = nodes.backups;
     back_up_now(call: &Call) -> Result<Survey<Option<BackupStatus>>, Error> = nodes.start_backup;

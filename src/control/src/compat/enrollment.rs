@@ -10,13 +10,13 @@ use peat_gateway_state::record::{
 
 use crate::enrollment::Applicant;
 use crate::enrollment::admission::Admission;
-use crate::enrollment::certificates::{NewCertificate, Renewal, Revoking};
-use crate::enrollment::inbox::PlacedRequest;
+use crate::enrollment::certificates::{NewCertificate, Renewal, RevocationRequest};
+use crate::enrollment::inbox::InboxEntry;
 use crate::enrollment::proof::Proof;
 use crate::enrollment::requests::Approval;
-use crate::enrollment::rules::{Rule, Simulation, Specimen};
-use crate::enrollment::tokens::{MadeToken, NewToken};
-use crate::reach::{Bookmark, Reach};
+use crate::enrollment::rules::{Rule, Simulation, SimulationInput};
+use crate::enrollment::tokens::{CreatedToken, NewToken};
+use crate::scope::{PageCursor, Scope};
 use crate::{Call, Error, Page, Reply, Service};
 
 delegate! {
@@ -35,7 +35,7 @@ delegate! {
     register_certificate(call: &Call, org: &str, app: &str, encoded: Vec<u8>)
         -> Result<Reply<Certificate>, Error> = certificates.register;
     renew_certificate(renewal: Renewal) -> Result<Reply<Certificate>, Error> = enrollment.renew;
-    revoke_certificate(call: &Call, org: &str, app: &str, node: &str, revoking: Revoking)
+    revoke_certificate(call: &Call, org: &str, app: &str, node: &str, revoking: RevocationRequest)
         -> Result<Reply<(Option<Certificate>, u32)>, Error> = certificates.revoke;
     revocations(call: &Call, org: &str, app: &str, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<Revocation>>, Error> = certificates.list_revocations;
@@ -43,9 +43,9 @@ delegate! {
         -> Result<Option<Certificate>, Error> = gateway_certificates.get;
     certify_itself(org: &str, app: &str, key: PublicKey, actor: Actor)
         -> Result<Certificate, Error> = gateway_certificates.get_or_issue;
-    inbox(call: &Call, reach: Reach, state: Option<RequestState>, after: Bookmark, limit: usize)
-        -> Result<Reply<Page<PlacedRequest>>, Error> = inbox.list;
-    inbox_counts(call: &Call, reach: Reach) -> Result<Reply<InboxCounts>, Error> = inbox.count;
+    inbox(call: &Call, reach: Scope, state: Option<RequestState>, after: PageCursor, limit: usize)
+        -> Result<Reply<Page<InboxEntry>>, Error> = inbox.list;
+    inbox_counts(call: &Call, reach: Scope) -> Result<Reply<InboxCounts>, Error> = inbox.count;
     enrollment_requests(call: &Call, org: &str, app: &str, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<EnrollmentRequest>>, Error> = enrollment_requests.list;
     approve_enrollment(call: &Call, org: &str, app: &str, key: &str, approval: Approval)
@@ -61,10 +61,10 @@ delegate! {
     ) -> Result<Reply<Rule>, Error> = rules.put;
     delete_rule(call: &Call, org: &str, id: &str, expected_revision: Option<u64>)
         -> Result<Reply<()>, Error> = rules.delete;
-    simulate_rules(call: &Call, formation: (&str, &str), idp_id: Option<String>, specimen: Specimen)
+    simulate_rules(call: &Call, formation: (&str, &str), idp_id: Option<String>, specimen: SimulationInput)
         -> Result<Reply<Simulation>, Error> = rules.simulate;
     create_token(call: &Call, org: &str, new: NewToken)
-        -> Result<Reply<MadeToken>, Error> = enrollment_tokens.create;
+        -> Result<Reply<CreatedToken>, Error> = enrollment_tokens.create;
     tokens(call: &Call, org: &str, app: &str, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<EnrollmentToken>>, Error> = enrollment_tokens.list;
     token(call: &Call, org: &str, token: &str)

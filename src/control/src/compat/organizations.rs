@@ -8,7 +8,7 @@ use peat_gateway_cdc::sinks::credentials::SecretText;
 use peat_gateway_state::command::QuotaChanges;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{
-    Attempt, DeadLetter, Formation, LetterChoice, Organization, Sink,
+    Attempt, DeadLetter, Formation, DeadLetterSelector, Organization, Sink,
 };
 
 use crate::disconnections::Action;
@@ -17,10 +17,10 @@ use crate::documents::listing::{Position, Selection};
 use crate::formations::{FormationChanges, MeshCredentials, NewFormation, SharedKey};
 use crate::journal::{Follower, Tail};
 use crate::mesh_address::MeshAddresses;
-use crate::presence::{Device, DeviceFilter, MetPeer};
-use crate::reach::{Bookmark, Reach};
+use crate::presence::{Device, DeviceFilter, KnownPeer};
+use crate::scope::{PageCursor, Scope};
 use crate::removal::Part;
-use crate::sinks::letters::OpenedLetter;
+use crate::sinks::dead_letters::DeadLetterWithEvent;
 use crate::sinks::status::{Progress, SinkStatus};
 use crate::sinks::{NewSink, Seek, SinkChanges, WrittenSink};
 use crate::watch::{Topic, Watcher};
@@ -28,7 +28,7 @@ use crate::{Call, Error, Page, Reply, Service};
 
 delegate! {
     async:
-    completeness(call: &Call, reach: Reach, after: Option<&str>, limit: usize)
+    completeness(call: &Call, reach: Scope, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<FormationCompleteness>>, Error> = completeness.list;
     refresh_completeness() -> Result<Vec<FormationCompleteness>, Error> = completeness.refresh;
     affected_devices(call: &Call, formation: (&str, &str), action: Action)
@@ -44,7 +44,7 @@ delegate! {
         -> Result<Reply<DocumentCounts>, Error> = documents.count;
     document(call: &Call, org: &str, app: &str, key: &str, reading: ReadOptions)
         -> Result<Reply<DocumentView>, Error> = documents.get;
-    flow(call: &Call, reach: Reach, since: u64, after: Option<&str>, limit: usize)
+    flow(call: &Call, reach: Scope, since: u64, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<FlowSeries>>, Error> = flow.list;
     mesh_credentials(call: &Call, org: &str, app: &str)
         -> Result<Reply<MeshCredentials>, Error> = formations.export_credentials;
@@ -82,8 +82,8 @@ delegate! {
     delete_organization(call: &Call, org: &str, expected_revision: Option<u64>)
         -> Result<Reply<()>, Error> = organizations.delete;
     peers(call: &Call, formation: (&str, &str), after: Option<String>, limit: usize)
-        -> Result<Reply<Page<MetPeer>>, Error> = presence.list_peers;
-    devices(call: &Call, reach: Reach, filter: DeviceFilter, after: Bookmark, limit: usize)
+        -> Result<Reply<Page<KnownPeer>>, Error> = presence.list_peers;
+    devices(call: &Call, reach: Scope, filter: DeviceFilter, after: PageCursor, limit: usize)
         -> Result<Reply<Page<Device>>, Error> = presence.list_devices;
     removal(call: &Call, org: &str, part: Part, expected_revision: Option<u64>)
         -> Result<Reply<DeletionPreview>, Error> = deletions.preview;
@@ -91,14 +91,14 @@ delegate! {
     sink_credential_names(call: &Call, sink: (&str, &str))
         -> Result<Reply<(Vec<&'static str>, Option<u64>)>, Error> = sinks.credential_names;
     letters(
-        call: &Call, sink: (&str, &str), choice: &LetterChoice, after: Option<u64>, limit: usize
+        call: &Call, sink: (&str, &str), choice: &DeadLetterSelector, after: Option<u64>, limit: usize
     ) -> Result<Reply<Page<DeadLetter>>, Error> = dead_letters.list;
     letter(call: &Call, sink: (&str, &str), sequence: u64)
-        -> Result<Reply<OpenedLetter>, Error> = dead_letters.get;
-    redrive_letters(call: &Call, sink: (&str, &str), choice: LetterChoice, dry_run: bool)
+        -> Result<Reply<DeadLetterWithEvent>, Error> = dead_letters.get;
+    redrive_letters(call: &Call, sink: (&str, &str), choice: DeadLetterSelector, dry_run: bool)
         -> Result<Reply<u64>, Error> = dead_letters.redrive;
     discard_letters(
-        call: &Call, sink: (&str, &str), choice: LetterChoice, reason: String, dry_run: bool
+        call: &Call, sink: (&str, &str), choice: DeadLetterSelector, reason: String, dry_run: bool
     ) -> Result<Reply<u64>, Error> = dead_letters.discard;
     create_sink(call: &Call, org: &str, new: NewSink)
         -> Result<Reply<WrittenSink>, Error> = sinks.create;
@@ -122,7 +122,7 @@ delegate! {
     test_new_sink(call: &Call, org: &str, new: NewSink)
         -> Result<Reply<Attempt>, Error> = sinks.test_new;
     usage(call: &Call, org: &str) -> Result<Reply<Usage>, Error> = quotas.usage;
-    watch(call: Call, reach: Reach, topics: Vec<Topic>, after: Option<u64>)
+    watch(call: Call, reach: Scope, topics: Vec<Topic>, after: Option<u64>)
         -> Result<Reply<Watcher>, Error> = watches.start;
 }
 

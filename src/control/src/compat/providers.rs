@@ -1,51 +1,51 @@
 //! Identity providers.
 
 use peat_gateway_cluster::Consistency;
-use peat_gateway_identity::{DeviceCode, Finding, Polled};
+use peat_gateway_identity::{DeviceCode, Finding, PollResult};
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use rustls::pki_types::CertificateDer;
 
 use crate::providers::{
-    Answer, Begun, Changes, Described, Destination, DeviceProviders, Opened, Proof, ProviderKind,
-    Vouched,
+    ProviderResponse, PendingSignIn, Changes, StoredProvider, Destination, DeviceProviders, NewSession, Proof, ProviderKind,
+    VerifiedIdentity,
 };
 use crate::{Call, Caller, Error, Reply, Service};
 
 delegate! {
     async:
-    vouch(among: DeviceProviders<'_>, proof: &Proof) -> Result<Vouched, Error> = providers.verify;
+    vouch(among: DeviceProviders<'_>, proof: &Proof) -> Result<VerifiedIdentity, Error> = providers.verify;
     begin_device_code(among: DeviceProviders<'_>)
         -> Result<DeviceCode, Error> = providers.begin_device_code;
     poll_device_code(among: DeviceProviders<'_>, device_code: &str)
-        -> Result<Polled<Vouched>, Error> = providers.poll_device_code;
+        -> Result<PollResult<VerifiedIdentity>, Error> = providers.poll_device_code;
     bearer_of(text: &str, named: Option<&str>, org: Option<&OrgId>, consistency: Consistency)
         -> Result<Option<Caller>, Error> = providers.identify_bearer;
     create_provider(
         call: &Call, org: Option<&str>, id: Option<String>, kind: ProviderKind, given: Changes
-    ) -> Result<Reply<Described>, Error> = providers.create;
+    ) -> Result<Reply<StoredProvider>, Error> = providers.create;
     update_provider(
         call: &Call, org: Option<&str>, id: &str, changes: Changes, expected_revision: Option<u64>
-    ) -> Result<Reply<Described>, Error> = providers.update;
+    ) -> Result<Reply<StoredProvider>, Error> = providers.update;
     delete_provider(call: &Call, org: Option<&str>, id: &str, expected_revision: Option<u64>)
         -> Result<Reply<()>, Error> = providers.delete;
     providers(call: &Call, org: Option<&str>)
-        -> Result<Reply<Vec<Described>>, Error> = providers.list;
+        -> Result<Reply<Vec<StoredProvider>>, Error> = providers.list;
     provider(call: &Call, org: Option<&str>, id: &str)
-        -> Result<Reply<Described>, Error> = providers.get;
+        -> Result<Reply<StoredProvider>, Error> = providers.get;
     check_provider(call: &Call, org: Option<&str>, id: &str)
         -> Result<Reply<Vec<Finding>>, Error> = providers.check;
     sign_in_methods(call: &Call, org: Option<&str>)
-        -> Result<Reply<Vec<Described>>, Error> = sign_in.list_methods;
+        -> Result<Reply<Vec<StoredProvider>>, Error> = sign_in.list_methods;
     sign_in_kind(provider: &str) -> Result<ProviderKind, Error> = sign_in.provider_kind;
-    begin_sign_in(provider: &str, destination: Destination) -> Result<Begun, Error> = sign_in.begin;
-    finish_sign_in(call: &Call, provider: &str, ticket: &str, answer: &Answer)
-        -> Result<(Reply<Opened>, Destination), Error> = sign_in.finish;
+    begin_sign_in(provider: &str, destination: Destination) -> Result<PendingSignIn, Error> = sign_in.begin;
+    finish_sign_in(call: &Call, provider: &str, ticket: &str, answer: &ProviderResponse)
+        -> Result<(Reply<NewSession>, Destination), Error> = sign_in.finish;
     sign_in_with_certificate(call: &Call, provider: &str, chain: &[CertificateDer<'static>])
-        -> Result<Reply<Opened>, Error> = sign_in.with_certificate;
+        -> Result<Reply<NewSession>, Error> = sign_in.with_certificate;
     begin_sign_in_by_code(provider: &str) -> Result<DeviceCode, Error> = sign_in.begin_device_code;
     poll_sign_in(call: &Call, provider: &str, device_code: &str)
-        -> Result<Polled<Reply<Opened>>, Error> = sign_in.poll_device_code;
-    back_channel_logout(call: &Call, provider: &str, form: &Answer)
+        -> Result<PollResult<Reply<NewSession>>, Error> = sign_in.poll_device_code;
+    back_channel_logout(call: &Call, provider: &str, form: &ProviderResponse)
         -> Result<Reply<()>, Error> = sign_in.back_channel_logout;
     service_provider_metadata(name: &str) -> Result<String, Error> = sign_in.saml_metadata;
 }

@@ -1,7 +1,7 @@
 //! Decides a device's request to join a mesh.
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_identity::Polled;
+use peat_gateway_identity::PollResult;
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{Entitlement, IssueCertificate, RequestEnrollment};
 use peat_gateway_state::ids::{MeshNodeId, PublicKey, ScopedId};
@@ -17,7 +17,7 @@ use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
 use super::tokens::{token_rejected, usable_token};
-use super::{Applicant, Enrollment, Evidence, FormationRef, check_new_name, node_id, vouching};
+use super::{Applicant, Enrollment, Evidence, FormationRef, check_new_name, node_id, attestation};
 use crate::{Error, Kind, Reply, Snapshot, unexpected};
 
 /// A device's tier unless a token or an operator sets another.
@@ -126,7 +126,7 @@ impl Enrollment {
         let node = node_id(&applicant.node_id)?;
         // The local state is sufficient for a proposal, because `apply` decides. But this node may be lagging,
         // so rejecting a device or revealing a secret requires a linearizable read.
-        let local = if vouching::has_provider_credential(applicant) {
+        let local = if attestation::has_provider_credential(applicant) {
             // Providers are always read from the latest state, so a local plan would be discarded.
             None
         } else {
@@ -164,9 +164,9 @@ impl Enrollment {
                 let verified =
                     match Box::pin(self.verify_evidence(&scope, applicant, evidence, index)).await?
                     {
-                        Polled::Done(verified) => verified,
-                        Polled::Pending => return unapproved(false),
-                        Polled::SlowDown => return unapproved(true),
+                        PollResult::Done(verified) => verified,
+                        PollResult::Pending => return unapproved(false),
+                        PollResult::SlowDown => return unapproved(true),
                     };
                 let (allowance, entitlement) =
                     self.apply_rules(&scope, &formation, verified).await?;
@@ -299,7 +299,7 @@ fn plan(
         return Err(Error::new(Kind::Forbidden, code::KEY_REVOKED, detail));
     }
     check_new_name(node)?;
-    if let Some(evidence) = vouching::evidence(snapshot, scope, formation, applicant)? {
+    if let Some(evidence) = attestation::evidence(snapshot, scope, formation, applicant)? {
         return Ok(Plan::VerifyWithProvider(evidence));
     }
     let wanted = |tier, permissions, validity_ms| {

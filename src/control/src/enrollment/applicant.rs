@@ -20,7 +20,7 @@ pub struct Applicant {
     /// The enrollment token that the device presented, if any.
     pub token: Option<Zeroizing<String>>,
     /// The device's credentials from an identity provider.
-    pub vouching: Vouching,
+    pub vouching: ProviderCredentials,
     /// The device's address without the port, used to count rejections.
     pub source: String,
     /// The request ID, for logs and the audit log.
@@ -34,7 +34,7 @@ pub enum Evidence {
     Token(String),
     /// A SAML response or assertion in base64.
     Assertion(String),
-    /// A certificate chain, and the leaf key's signature over [`super::vouching::vouching_statement`].
+    /// A certificate chain, and the leaf key's signature over [`super::attestation::attestation_statement`].
     Certificate(Vec<CertificateDer<'static>>, Vec<u8>),
     /// A certificate chain for which the TLS handshake proved possession of the leaf key.
     Handshake(Vec<CertificateDer<'static>>),
@@ -44,7 +44,7 @@ pub enum Evidence {
 
 /// The parts of an enrollment request that concern identity providers.
 #[derive(Default)]
-pub struct Vouching {
+pub struct ProviderCredentials {
     /// The provider to use, if the organization has several that could apply.
     pub idp_id: Option<String>,
     /// The credential that the request presents explicitly.

@@ -55,7 +55,7 @@ pub struct Renewal {
 
 /// The details of a revocation: its reason, its key, and whether the device is ejected.
 #[derive(Clone, Debug, Default)]
-pub struct Revoking {
+pub struct RevocationRequest {
     /// The operator's reason, which is stored with the revocation.
     pub reason: String,
     /// Whether the certificates that the key signed are revoked too, transitively.
@@ -224,12 +224,12 @@ impl Certificates {
         org: &str,
         app: &str,
         node: &str,
-        revoking: Revoking,
+        revoking: RevocationRequest,
     ) -> Result<Reply<(Option<Certificate>, u32)>, Error> {
         authorize(&call.caller, Operation::RevokeCertificate, Resource::Formation(org, app))?;
         let FormationRef { org: org_id, app: app_id } = FormationRef::parse(org, app)?;
         let node_id = MeshNodeId::from_trusted(node);
-        let Revoking { reason, eject, key: subject } = revoking;
+        let RevocationRequest { reason, eject, key: subject } = revoking;
         let command = RevokeCertificate { org_id, app_id, node_id, reason, eject, subject };
         let reply = self.store.propose(call, Command::RevokeCertificate(command)).await?;
         match reply.value {

@@ -7,12 +7,12 @@ use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use peat_gateway_state::record::{EnrollmentPolicy, EnrollmentRequest, Formation};
 use peat_gateway_state::{Reader, query};
 
-use crate::reach::{Bookmark, Reach};
+use crate::scope::{PageCursor, Scope};
 use crate::store::Store;
 use crate::{Call, Error, Operation, Page, Reply};
 
 /// An enrollment request with its organization and formation.
-pub type PlacedRequest = (OrgId, AppId, EnrollmentRequest);
+pub type InboxEntry = (OrgId, AppId, EnrollmentRequest);
 
 /// Lists and counts enrollment requests across formations.
 #[derive(Clone)]
@@ -32,11 +32,11 @@ impl Inbox {
     pub async fn list(
         &self,
         call: &Call,
-        reach: Reach,
+        reach: Scope,
         state: Option<RequestState>,
-        after: Bookmark,
+        after: PageCursor,
         limit: usize,
-    ) -> Result<Reply<Page<PlacedRequest>>, Error> {
+    ) -> Result<Reply<Page<InboxEntry>>, Error> {
         reach.authorize(&call.caller, Operation::ReadEnrollment)?;
         self.store
             .read_blocking(call, move |reader, caller| {
@@ -67,7 +67,7 @@ impl Inbox {
     ///
     /// # Errors
     /// The caller isn't allowed to read any enrollment request in the requested scope.
-    pub async fn count(&self, call: &Call, reach: Reach) -> Result<Reply<InboxCounts>, Error> {
+    pub async fn count(&self, call: &Call, reach: Scope) -> Result<Reply<InboxCounts>, Error> {
         reach.authorize(&call.caller, Operation::ReadEnrollment)?;
         self.store
             .read_blocking(call, move |reader, caller| {

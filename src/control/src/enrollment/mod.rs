@@ -33,18 +33,18 @@ mod rule_set;
 pub mod rules;
 pub mod tokens;
 mod validity;
-pub mod vouching;
+pub mod attestation;
 
 use std::sync::Arc;
 
 pub use admission::{Admission, Enrolled};
-pub use applicant::{Applicant, Evidence, Vouching};
+pub use applicant::{Applicant, Evidence, ProviderCredentials};
 use attempts::EnrollmentLimiter;
 pub(super) use authority::{Authority, GenesisCache};
 pub use gateway_certificate::GatewayCertificates;
 pub(super) use rule_set::RuleSetCache;
 
-use peat_gateway_api_types::invisible_chars::is_hidden;
+use peat_gateway_api_types::invisible_chars::is_invisible;
 use peat_gateway_mesh::certificate as wire;
 use peat_gateway_state::ids::MeshNodeId;
 use peat_gateway_state::record::Tier;
@@ -86,7 +86,7 @@ fn node_id(text: &str) -> Result<MeshNodeId, Error> {
 /// Validates the name of a key that is being certified for the first time. Operators must be able to
 /// distinguish it from other names.
 fn check_new_name(node: &MeshNodeId) -> Result<(), Error> {
-    let Some(hidden) = node.as_str().chars().find(|character| is_hidden(*character)) else {
+    let Some(hidden) = node.as_str().chars().find(|character| is_invisible(*character)) else {
         return Ok(());
     };
     let why =

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 pub use peat_gateway_api_types::RuleVerdict as Verdict;
 use peat_gateway_identity::Claims;
-use peat_gateway_identity::rules::{Condition, Truth, Written};
+use peat_gateway_identity::rules::{Condition, Truth, RuleCondition};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::AdmissionRule;
@@ -22,7 +22,7 @@ pub struct Rule {
     /// The rule as stored in the state.
     pub stored: AdmissionRule,
     /// The condition as the administrator wrote it.
-    pub written: Written,
+    pub written: RuleCondition,
     /// The condition as it is evaluated.
     pub condition: Condition,
 }
@@ -40,7 +40,7 @@ impl Rule {
     /// Parses a stored rule. An invalid condition fails the request, because skipping a deny rule could admit
     /// devices that should be denied.
     pub(super) fn parse(stored: AdmissionRule) -> Result<Self, Error> {
-        let written: Written =
+        let written: RuleCondition =
             serde_json::from_str(&stored.terms.condition).map_err(Error::internal)?;
         Ok(Self { condition: written.compile().map_err(Error::internal)?, written, stored })
     }

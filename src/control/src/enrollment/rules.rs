@@ -19,7 +19,7 @@ use crate::unit_checks::check_validity;
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
 
 /// The input of a simulation of admission rules.
-pub enum Specimen {
+pub enum SimulationInput {
     /// Unverified claims.
     Claims(Claims),
     /// A credential, which is verified but not consumed.
@@ -152,7 +152,7 @@ impl Rules {
         call: &Call,
         (org, app): (&str, &str),
         idp_id: Option<String>,
-        specimen: Specimen,
+        specimen: SimulationInput,
     ) -> Result<Reply<Simulation>, Error> {
         authorize(&call.caller, Operation::ReadRule, Resource::Organization(org))?;
         let scope = FormationRef::parse(org, app)?;
@@ -164,8 +164,8 @@ impl Rules {
         let among =
             DeviceProviders { org: &scope.org, idp_id: idp_id.as_deref(), min_index: index };
         let (name, idp_id, claims) = match specimen {
-            Specimen::Claims(claims) => (None, idp_id, claims),
-            Specimen::Proof(proof) => match self.providers.verify(among, &proof).await {
+            SimulationInput::Claims(claims) => (None, idp_id, claims),
+            SimulationInput::Proof(proof) => match self.providers.verify(among, &proof).await {
                 Ok(verified) => (
                     Some(verified.identity.name),
                     Some(verified.provider.id),

@@ -45,7 +45,7 @@ pub struct NewToken {
 }
 
 /// A new token, with the secret that is shown only once.
-pub struct MadeToken {
+pub struct CreatedToken {
     /// The token's stored record.
     pub token: EnrollmentToken,
     /// The token string for devices. `None` in the response to a retry, because it is never stored.
@@ -91,7 +91,7 @@ impl EnrollmentTokens {
         call: &Call,
         org: &str,
         new: NewToken,
-    ) -> Result<Reply<MadeToken>, Error> {
+    ) -> Result<Reply<CreatedToken>, Error> {
         authorize(&call.caller, Operation::CreateToken, Resource::Formation(org, &new.app_id))?;
         let FormationRef { org, app } = FormationRef::parse(org, &new.app_id)?;
         check_end("/expires_at", new.expires_at)?;
@@ -119,7 +119,7 @@ impl EnrollmentTokens {
             let ours = token.secret_hash == secret_hash;
             let secret =
                 ours.then(|| Zeroizing::new(format!("{PREFIX}{token_id}_{}", secret.as_str())));
-            MadeToken { token, secret }
+            CreatedToken { token, secret }
         }))
     }
 

@@ -4,7 +4,7 @@
 //! rule (for example, an hour) to the formation's default (for example, a month).
 
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Certificate, Formation, Grounds};
+use peat_gateway_state::record::{Certificate, Formation, AdmissionBasis};
 
 use super::authority::BACKDATED_MS;
 use crate::unit_checks::VALIDITY_MS;
@@ -22,13 +22,13 @@ pub(super) fn of_renewal(
     let own_ms = span_ms.saturating_sub(BACKDATED_MS).max(*VALIDITY_MS.start());
     let shorter_ms = if default_ms == 0 { own_ms } else { own_ms.min(default_ms) };
     Ok(match &current.grounds {
-        Grounds::Open => default_ms,
-        Grounds::Provider(_) => own_ms,
-        Grounds::Token(id) => match query::token(snapshot.reader(), &formation.org_id, id)? {
+        AdmissionBasis::Open => default_ms,
+        AdmissionBasis::Provider(_) => own_ms,
+        AdmissionBasis::Token(id) => match query::token(snapshot.reader(), &formation.org_id, id)? {
             Some(token) if token.certificate_validity_ms.is_none() => default_ms,
             _ => shorter_ms,
         },
         // The record doesn't show whether the lifetime was set explicitly or was the formation's default.
-        Grounds::Request | Grounds::Operator | Grounds::Delegate(_) => shorter_ms,
+        AdmissionBasis::Request | AdmissionBasis::Operator | AdmissionBasis::Delegate(_) => shorter_ms,
     })
 }

@@ -80,7 +80,7 @@ pub struct EnrollmentChanges {
 
 impl EnrollmentChanges {
     /// Applies the changes to the default settings, for a new formation.
-    pub fn over_default(self) -> EnrollmentSettings {
+    pub fn apply_to_defaults(self) -> EnrollmentSettings {
         self.over(EnrollmentSettings::default())
     }
 

@@ -12,7 +12,7 @@ use peat_gateway_state::{Command, ReadError, Reader};
 use super::Jobs;
 use crate::Error;
 use crate::backup::BackupStatus;
-use crate::vitals::Question;
+use crate::vitals::MemberQuery;
 
 /// Minimum delay between rounds. After a longer round, the delay equals that round's duration.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
@@ -32,13 +32,13 @@ impl Jobs {
     }
 
     async fn advance(&self, work: &LeaderWork) -> Result<(), Error> {
-        for job in work.look(query::running_jobs).await? {
+        for job in work.read(query::running_jobs).await? {
             let (org_id, index, before) = (job.org_id.clone(), job.index, job.progress.clone());
             let progress = match job.task {
                 JobTask::Redrive { .. } => {
-                    work.look(move |view| query::job_progress(view, &job)).await?
+                    work.read(move |view| query::job_progress(view, &job)).await?
                 }
-                JobTask::Verify(head) => work.look(move |view| verify(view, &job, head)).await?,
+                JobTask::Verify(head) => work.read(move |view| verify(view, &job, head)).await?,
                 JobTask::Backup => self.back_up(&job).await?,
             };
             if progress != before {
@@ -59,7 +59,7 @@ impl Jobs {
         let (mut is_saving, mut can_save) = (false, false);
         let mut failure =
             "no responding node is configured to save backups: set PEAT_BACKUP_DIR".to_owned();
-        for member in self.nodes.query_all::<Option<BackupStatus>>(Question::Backups).await?.value {
+        for member in self.nodes.query_all::<Option<BackupStatus>>(MemberQuery::Backups).await?.value {
             let Ok(Some(status)) = member.answer else { continue };
             if let Some(saved) = status.snapshots.iter().find(|saved| saved.index >= job.index) {
                 return Ok(finished(1, Ok(format!("{} saved {}", member.name, saved.name))));
@@ -74,7 +74,7 @@ impl Jobs {
             return Ok(finished(0, Err(failure)));
         }
         if !is_saving {
-            self.nodes.query_all::<Option<BackupStatus>>(Question::BackUpNow).await?;
+            self.nodes.query_all::<Option<BackupStatus>>(MemberQuery::BackUpNow).await?;
         }
         Ok(JobProgress::default())
     }

@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
 use super::verifier::CredentialVerifier;
-use super::{Described, ProviderKind, Providers, UsedFor};
+use super::{StoredProvider, ProviderKind, Providers, UsedFor};
 use crate::{Error, Kind, Snapshot, seal_domain};
 
 /// Maximum number of cached providers per node. When full, an arbitrary entry is evicted and rebuilt on demand.
@@ -24,7 +24,7 @@ pub(crate) struct Cache(Mutex<HashMap<ScopedId, Arc<CachedProvider>>>);
 
 /// One revision of a provider.
 pub(super) struct CachedProvider {
-    pub(super) described: Described,
+    pub(super) described: StoredProvider,
     verifier: OnceCell<CredentialVerifier>,
 }
 
@@ -83,7 +83,7 @@ impl Cache {
             all.extract_if(|_, _| true).next();
         }
         let new = Arc::new(CachedProvider {
-            described: Described::read(record)?,
+            described: StoredProvider::read(record)?,
             verifier: OnceCell::new(),
         });
         all.insert(new.name().clone(), new.clone());
@@ -114,7 +114,7 @@ impl Providers {
     /// Decrypts the secret for this revision of a provider.
     pub(super) async fn decrypt_secret(
         &self,
-        provider: &Described,
+        provider: &StoredProvider,
     ) -> Result<Option<Zeroizing<String>>, Error> {
         if !provider.definition.has_secret {
             return Ok(None);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use peat_gateway_cluster::Consistency;
 use peat_gateway_identity::oidc::Token;
-use peat_gateway_identity::{DeviceCode, Identity, Polled};
+use peat_gateway_identity::{DeviceCode, Identity, PollResult};
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::record::Person;
 use rustls::pki_types::CertificateDer;
@@ -39,7 +39,7 @@ pub struct DeviceProviders<'a> {
 
 /// A verified credential.
 #[derive(Clone, Debug)]
-pub struct Vouched {
+pub struct VerifiedIdentity {
     /// The provider that verified the credential.
     pub provider: ScopedId,
     /// The provider's kind: `oidc`, `saml` or `certificate`.
@@ -48,7 +48,7 @@ pub struct Vouched {
     pub identity: Identity,
 }
 
-impl Vouched {
+impl VerifiedIdentity {
     pub(super) fn by(provider: &CachedProvider, identity: Identity) -> Self {
         Self { provider: provider.name().clone(), method: provider.kind().name(), identity }
     }
@@ -69,7 +69,7 @@ impl Providers {
         &self,
         among: DeviceProviders<'_>,
         proof: &Proof,
-    ) -> Result<Vouched, Error> {
+    ) -> Result<VerifiedIdentity, Error> {
         let candidates = match proof {
             Proof::Token(text) => {
                 let all = self.device_providers(among, ProviderKind::Oidc).await?;
@@ -105,14 +105,14 @@ impl Providers {
         &self,
         token: Token,
         providers: Vec<Arc<CachedProvider>>,
-    ) -> Result<Vouched, Error> {
+    ) -> Result<VerifiedIdentity, Error> {
         let provider = issuer_of(&token, providers).ok_or_else(|| {
             credential_rejected(
                 "the token's issuer doesn't match any of the organization's identity providers",
             )
         })?;
         let verifier = self.verifier(&provider).await?;
-        Ok(Vouched::by(&provider, Box::pin(verifier.verify_signed(token)).await?))
+        Ok(VerifiedIdentity::by(&provider, Box::pin(verifier.verify_signed(token)).await?))
     }
 
     /// Requests a device code from an organization's OpenID provider, which a person uses to approve a device.
@@ -132,10 +132,10 @@ impl Providers {
         &self,
         among: DeviceProviders<'_>,
         device_code: &str,
-    ) -> Result<Polled<Vouched>, Error> {
+    ) -> Result<PollResult<VerifiedIdentity>, Error> {
         let provider = only(self.device_providers(among, ProviderKind::Oidc).await?)?;
         let polled = self.verifier(&provider).await?.poll_device_code(device_code).await?;
-        Ok(polled.map(|identity| Vouched::by(&provider, identity)))
+        Ok(polled.map(|identity| VerifiedIdentity::by(&provider, identity)))
     }
 
     /// Resolves an access token to a caller. Returns `None` if no provider matches the token's issuer.
@@ -185,9 +185,9 @@ impl Providers {
         &self,
         provider: &CachedProvider,
         proof: &Proof,
-    ) -> Result<Vouched, Error> {
+    ) -> Result<VerifiedIdentity, Error> {
         let verifier = self.verifier(provider).await?;
-        Ok(Vouched::by(provider, Box::pin(verifier.verify(proof)).await?))
+        Ok(VerifiedIdentity::by(provider, Box::pin(verifier.verify(proof)).await?))
     }
 
     /// Returns the providers that may authenticate a device. The list is never empty.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_api_types::invisible_chars::is_hidden;
+use peat_gateway_api_types::invisible_chars::is_invisible;
 pub use peat_gateway_api_types::{ProviderKind, UsedFor};
 use peat_gateway_config::Secret;
 use peat_gateway_identity::{certificate, oidc, saml};
@@ -47,7 +47,7 @@ pub enum Protocol {
 
 /// A stored provider with its parsed definition.
 #[derive(Clone, Debug)]
-pub struct Described {
+pub struct StoredProvider {
     /// The record in the replicated state.
     pub record: Provider,
     /// The definition parsed from the record's JSON.
@@ -70,7 +70,7 @@ pub struct Changes {
     pub settings: BTreeMap<String, Value>,
 }
 
-impl Described {
+impl StoredProvider {
     pub(super) fn read(record: Provider) -> Result<Self, Error> {
         let definition = serde_json::from_str(&record.settings).map_err(Error::internal)?;
         Ok(Self { record, definition })
@@ -87,7 +87,7 @@ impl Definition {
     pub(super) fn changed(&self, protocol: Protocol, changes: &Changes) -> Result<Self, Error> {
         let display_name = changes.display_name.as_ref().unwrap_or(&self.display_name).trim();
         if !(1..=DISPLAY_NAME_CHARACTERS_MAX).contains(&display_name.chars().count())
-            || display_name.contains(is_hidden)
+            || display_name.contains(is_invisible)
         {
             return Err(invalid(
                 "display_name",

@@ -11,7 +11,7 @@ use super::cache::secret_binding;
 use super::definition::invalid;
 use super::verifier::CredentialVerifier;
 use super::{
-    Changes, Definition, Described, Protocol, ProviderKind, Providers, UsedFor, no_provider,
+    Changes, Definition, StoredProvider, Protocol, ProviderKind, Providers, UsedFor, no_provider,
 };
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
@@ -28,7 +28,7 @@ impl Providers {
         id: Option<String>,
         kind: ProviderKind,
         given: Changes,
-    ) -> Result<Reply<Described>, Error> {
+    ) -> Result<Reply<StoredProvider>, Error> {
         let owner = owner(call, Operation::ChangeProvider, org)?;
         let id = id.unwrap_or_else(|| ulid::Ulid::generate().to_string().to_lowercase());
         let name = ScopedId::new(owner, &id)
@@ -61,7 +61,7 @@ impl Providers {
         id: &str,
         changes: Changes,
         expected_revision: Option<u64>,
-    ) -> Result<Reply<Described>, Error> {
+    ) -> Result<Reply<StoredProvider>, Error> {
         let name = provider_name(call, Operation::ChangeProvider, org, id)?;
         let before = self.read_for_update(call, &name).await?.ok_or_else(|| no_provider(id))?;
         // `apply` rejects an older revision, unless the request is a retry. A newer one must be rejected here,
@@ -111,14 +111,14 @@ impl Providers {
         &self,
         call: &Call,
         org: Option<&str>,
-    ) -> Result<Reply<Vec<Described>>, Error> {
+    ) -> Result<Reply<Vec<StoredProvider>>, Error> {
         let owner = owner(call, Operation::ReadProvider, org)?;
         let snapshot = self.store.read(call).await?;
         if let Some(org) = &owner {
             existing_organization(&snapshot, org)?;
         }
         let records = query::owned_by(snapshot.reader(), owner.as_ref())?;
-        let value = records.into_iter().map(Described::read).collect::<Result<_, _>>()?;
+        let value = records.into_iter().map(StoredProvider::read).collect::<Result<_, _>>()?;
         Ok(Reply { value, index: snapshot.index() })
     }
 
@@ -131,11 +131,11 @@ impl Providers {
         call: &Call,
         org: Option<&str>,
         id: &str,
-    ) -> Result<Reply<Described>, Error> {
+    ) -> Result<Reply<StoredProvider>, Error> {
         let name = provider_name(call, Operation::ReadProvider, org, id)?;
         let snapshot = self.store.read(call).await?;
         let record = query::scoped(snapshot.reader(), &name)?.ok_or_else(|| no_provider(id))?;
-        Ok(Reply { value: Described::read(record)?, index: snapshot.index() })
+        Ok(Reply { value: StoredProvider::read(record)?, index: snapshot.index() })
     }
 
     /// Tests a provider from this node, and reports which checks pass and which fail.
@@ -149,18 +149,18 @@ impl Providers {
         id: &str,
     ) -> Result<Reply<Vec<Finding>>, Error> {
         owner(call, Operation::ChangeProvider, org)?;
-        let Reply { value: Described { record, .. }, index } = self.get(call, org, id).await?;
+        let Reply { value: StoredProvider { record, .. }, index } = self.get(call, org, id).await?;
         let provider = self.cache.of(record)?;
         let mut findings = match self.verifier(&provider).await {
             Ok(verifier) => verifier.check(&self.url("callback", provider.name())).await,
-            Err(error) if error.kind == Kind::Invalid => vec![Finding::bad(error.detail)],
+            Err(error) if error.kind == Kind::Invalid => vec![Finding::failed(error.detail)],
             Err(error) => return Err(error),
         };
         if provider.kind() == ProviderKind::Certificate
             && provider.described.serves(UsedFor::People)
             && !self.settings.client_certificates
         {
-            findings.push(Finding::bad(
+            findings.push(Finding::failed(
                 "this node doesn't request client certificates from browsers: set PEAT_TLS_CLIENT_CERTIFICATES, or use the provider for devices only",
             ));
         }
@@ -171,7 +171,7 @@ impl Providers {
     pub(super) async fn prepare_put(
         &self,
         name: ScopedId,
-        before: Option<&Described>,
+        before: Option<&StoredProvider>,
         definition: &Definition,
         secret: Option<&Secret>,
     ) -> Result<PutProvider, Error> {
@@ -195,11 +195,11 @@ impl Providers {
         })
     }
 
-    async fn put(&self, call: &Call, put: PutProvider) -> Result<Reply<Described>, Error> {
+    async fn put(&self, call: &Call, put: PutProvider) -> Result<Reply<StoredProvider>, Error> {
         let Reply { value, index } =
             self.store.propose(call, ChangeAccess::PutProvider(put).into()).await?;
         match value {
-            Outcome::Provider(record) => Ok(Reply { value: Described::read(*record)?, index }),
+            Outcome::Provider(record) => Ok(Reply { value: StoredProvider::read(*record)?, index }),
             other => Err(unexpected(&other)),
         }
     }
@@ -209,9 +209,9 @@ impl Providers {
         &self,
         call: &Call,
         name: &ScopedId,
-    ) -> Result<Option<Described>, Error> {
+    ) -> Result<Option<StoredProvider>, Error> {
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-        let found = query::scoped(snapshot.reader(), name)?.map(Described::read).transpose()?;
+        let found = query::scoped(snapshot.reader(), name)?.map(StoredProvider::read).transpose()?;
         if found.as_ref().is_some_and(|found| found.definition.from_configuration) {
             let detail = "this provider is defined in the nodes' configuration: change the PEAT_OIDC_ settings there";
             return Err(Error::new(Kind::Conflict, "from_configuration", detail));

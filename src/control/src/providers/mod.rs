@@ -28,9 +28,9 @@ use peat_gateway_state::ids::ScopedId;
 
 use cache::Cache;
 pub use configured::Configured;
-pub use credentials::{DeviceProviders, Proof, Vouched};
-pub use definition::{Changes, Definition, Described, Protocol, ProviderKind, UsedFor};
-pub use sign_in::{Answer, Begun, Opened, SignIn};
+pub use credentials::{DeviceProviders, Proof, VerifiedIdentity};
+pub use definition::{Changes, Definition, StoredProvider, Protocol, ProviderKind, UsedFor};
+pub use sign_in::{ProviderResponse, PendingSignIn, NewSession, SignIn};
 pub use ticket::{Destination, TICKET_LIFE_S};
 
 use super::access::Authenticator;

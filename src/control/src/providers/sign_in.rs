@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_identity::{DeviceCode, Polled};
+use peat_gateway_identity::{DeviceCode, PollResult};
 use peat_gateway_state::command::EndProviderSessions;
 use peat_gateway_state::ids::{Hash32, OrgId};
 use peat_gateway_state::outcome::code;
@@ -18,7 +18,7 @@ use rustls::pki_types::CertificateDer;
 use super::cache::CachedProvider;
 use super::ticket::Ticket;
 use super::{
-    Described, Destination, Proof, ProviderKind, Providers, UsedFor, Vouched, credential_rejected,
+    StoredProvider, Destination, Proof, ProviderKind, Providers, UsedFor, VerifiedIdentity, credential_rejected,
     no_provider,
 };
 use crate::access::Secret;
@@ -27,7 +27,7 @@ use crate::store::Store;
 use crate::{Call, Error, Kind, Reply};
 
 /// A sign-in in progress, which the person continues at the provider.
-pub struct Begun {
+pub struct PendingSignIn {
     /// The URL of the provider's sign-in page.
     pub url: String,
     /// The value that the provider echoes in its response.
@@ -37,7 +37,7 @@ pub struct Begun {
 }
 
 /// A new session.
-pub struct Opened {
+pub struct NewSession {
     /// The cookie value or bearer token.
     pub secret: Secret,
     /// The person's name.
@@ -47,9 +47,9 @@ pub struct Opened {
 }
 
 /// The fields of a provider's response, from a query string or form.
-pub struct Answer(BTreeMap<String, String>);
+pub struct ProviderResponse(BTreeMap<String, String>);
 
-impl Answer {
+impl ProviderResponse {
     /// Parses URL-encoded fields.
     pub fn read(encoded: &[u8]) -> Self {
         Self(form_urlencoded::parse(encoded).into_owned().collect())
@@ -98,7 +98,7 @@ impl SignIn {
         &self,
         call: &Call,
         org: Option<&str>,
-    ) -> Result<Reply<Vec<Described>>, Error> {
+    ) -> Result<Reply<Vec<StoredProvider>>, Error> {
         let snapshot = self.store.read_since(call.consistency.min_index).await?;
         let mut all = self.providers.cache.serving(&snapshot, None, UsedFor::People)?;
         if let Some(org) = org.and_then(|org| OrgId::parse(org.trim()).ok()) {
@@ -114,12 +114,12 @@ impl SignIn {
     }
 
     /// Starts a sign-in on the provider's own page. Nothing is stored.
-    pub async fn begin(&self, provider: &str, destination: Destination) -> Result<Begun, Error> {
+    pub async fn begin(&self, provider: &str, destination: Destination) -> Result<PendingSignIn, Error> {
         let provider = self.people_provider(provider).await?;
         let ticket = Ticket::new(destination, unix_ms())?;
         let attempt = ticket.attempt(self.providers.url("callback", provider.name()));
         let url = self.providers.verifier(&provider).await?.begin(&attempt).await?;
-        Ok(Begun { url, state: attempt.state, ticket: ticket.text })
+        Ok(PendingSignIn { url, state: attempt.state, ticket: ticket.text })
     }
 
     /// Opens a session, given the provider's response and the ticket from the same sign-in.
@@ -128,8 +128,8 @@ impl SignIn {
         call: &Call,
         provider: &str,
         ticket: &str,
-        response: &Answer,
-    ) -> Result<(Reply<Opened>, Destination), Error> {
+        response: &ProviderResponse,
+    ) -> Result<(Reply<NewSession>, Destination), Error> {
         let provider = self.people_provider(provider).await?;
         let foreign = || {
             credential_rejected(
@@ -144,7 +144,7 @@ impl SignIn {
         let identity = self.providers.verifier(&provider).await?.finish(attempt, response).await?;
         let proof = TimedHash { hash: Hash32(identity.proof_hash), until: identity.valid_until_ms };
         let opened =
-            self.create_session(call, Vouched::by(&provider, identity), Some(proof)).await?;
+            self.create_session(call, VerifiedIdentity::by(&provider, identity), Some(proof)).await?;
         Ok((opened, ticket.destination))
     }
 
@@ -154,7 +154,7 @@ impl SignIn {
         call: &Call,
         provider: &str,
         chain: &[CertificateDer<'static>],
-    ) -> Result<Reply<Opened>, Error> {
+    ) -> Result<Reply<NewSession>, Error> {
         let provider = self.people_provider(provider).await?;
         if chain.is_empty() {
             return Err(credential_rejected(match self.providers.settings.client_certificates {
@@ -183,13 +183,13 @@ impl SignIn {
         call: &Call,
         provider: &str,
         device_code: &str,
-    ) -> Result<Polled<Reply<Opened>>, Error> {
+    ) -> Result<PollResult<Reply<NewSession>>, Error> {
         let provider = self.people_provider(provider).await?;
         Ok(match self.providers.verifier(&provider).await?.poll_device_code(device_code).await? {
-            Polled::Pending => Polled::Pending,
-            Polled::SlowDown => Polled::SlowDown,
-            Polled::Done(identity) => Polled::Done(
-                self.create_session(call, Vouched::by(&provider, identity), None).await?,
+            PollResult::Pending => PollResult::Pending,
+            PollResult::SlowDown => PollResult::SlowDown,
+            PollResult::Done(identity) => PollResult::Done(
+                self.create_session(call, VerifiedIdentity::by(&provider, identity), None).await?,
             ),
         })
     }
@@ -199,7 +199,7 @@ impl SignIn {
         &self,
         call: &Call,
         provider: &str,
-        form: &Answer,
+        form: &ProviderResponse,
     ) -> Result<Reply<()>, Error> {
         let provider = self.people_provider(provider).await?;
         let logout = self
@@ -239,9 +239,9 @@ impl SignIn {
     async fn create_session(
         &self,
         call: &Call,
-        verified: Vouched,
+        verified: VerifiedIdentity,
         proof: Option<TimedHash>,
-    ) -> Result<Reply<Opened>, Error> {
+    ) -> Result<Reply<NewSession>, Error> {
         let provider_session =
             verified.identity.claims.get("sid").and_then(|id| id.as_str()).map(str::to_owned);
         let (name, expires_at) = (verified.identity.name.clone(), unix_ms() + SESSION_LIFE_MS);
@@ -249,7 +249,7 @@ impl SignIn {
             Err(error) if error.code == code::PROOF_USED => {
                 Err(Error { kind: Kind::Unauthenticated, ..error })
             }
-            opened => Ok(opened?.map(|secret| Opened { secret, name, expires_at })),
+            opened => Ok(opened?.map(|secret| NewSession { secret, name, expires_at })),
         }
     }
 }

@@ -16,11 +16,11 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_identity::oidc::{self, Attempt, Logout, Token};
 #[cfg(feature = "saml")]
 use peat_gateway_identity::saml;
-use peat_gateway_identity::{DeviceCode, Finding, Identity, Polled, certificate};
+use peat_gateway_identity::{DeviceCode, Finding, Identity, PollResult, certificate};
 use peat_gateway_state::ids::ScopedId;
 use zeroize::Zeroizing;
 
-use super::{Answer, Proof, Protocol, Providers};
+use super::{ProviderResponse, Proof, Protocol, Providers};
 use crate::{Error, Kind};
 
 /// Verifies one provider's credentials.
@@ -109,7 +109,7 @@ impl CredentialVerifier {
     pub(super) async fn finish(
         &self,
         attempt: Attempt,
-        fields: &Answer,
+        fields: &ProviderResponse,
     ) -> Result<Identity, Error> {
         match self {
             #[cfg(feature = "oidc")]
@@ -133,7 +133,7 @@ impl CredentialVerifier {
         }
     }
 
-    pub(super) async fn poll_device_code(&self, code: &str) -> Result<Polled<Identity>, Error> {
+    pub(super) async fn poll_device_code(&self, code: &str) -> Result<PollResult<Identity>, Error> {
         match self {
             #[cfg(feature = "oidc")]
             Self::Oidc(oidc) => Ok(oidc.poll_device_code(code, unix_ms()).await?),

@@ -2,7 +2,7 @@
 
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{
-    Invalid, NodeSettings, SinkType, checked_credentials, fresh_signing_secret,
+    Invalid, NodeSettings, SinkType, validate_credentials, generate_signing_secret,
 };
 use peat_gateway_keys::SecretKind;
 use peat_gateway_state::command::DELIVERY_FROM;
@@ -63,8 +63,8 @@ impl Sinks {
         let before = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
         let kind = kind.unwrap_or(&before);
         let Some(given) = given else {
-            if !kind.stays_with_servers_of(&before)
-                && old.as_ref().is_some_and(SinkCredentials::are_sent)
+            if !kind.uses_only_servers_of(&before)
+                && old.as_ref().is_some_and(SinkCredentials::has_transmitted_secrets)
             {
                 // Otherwise someone who can edit the sink but doesn't know its token could have the token
                 // sent to their own server.
@@ -113,7 +113,7 @@ impl Sinks {
         let seal_domain = seal_domain(&snapshot)?;
         // `apply` can't inspect encrypted data, so the version is checked here.
         let version = query::settings(snapshot.reader())?.map(|settings| settings.version);
-        if credentials.have_certificates() && version < Some(DELIVERY_FROM) {
+        if credentials.has_certificates() && version < Some(DELIVERY_FROM) {
             let detail = format!(
                 "sink certificates require cluster version {DELIVERY_FROM}: finish the upgrade"
             );
@@ -178,7 +178,7 @@ pub(crate) fn checked_type(
         invalid_field(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
     };
     let mut settings = SinkType::read(given).map_err(reject)?;
-    settings.kind_mut().tidy(credentials);
+    settings.kind_mut().normalize(credentials);
     settings.check(node).map_err(reject)?;
     Ok(settings)
 }
@@ -197,7 +197,7 @@ pub(crate) fn complete(
     old_secrets: Vec<SecretText>,
     settings: &SinkType,
 ) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
-    let checked = checked_credentials(given.unwrap_or_default(), settings.kind());
+    let checked = validate_credentials(given.unwrap_or_default(), settings.kind());
     let mut credentials =
         checked.map_err(|invalid| invalid_field("invalid_credentials", "/credentials", invalid))?;
     let mut generated = None;
@@ -206,7 +206,7 @@ pub(crate) fn complete(
     {
         if old_secrets.is_empty() {
             generated =
-                Some(fresh_signing_secret().map_err(|error| Error::internal(error.to_string()))?);
+                Some(generate_signing_secret().map_err(|error| Error::internal(error.to_string()))?);
         }
         credentials.signing_secrets = old_secrets.into_iter().chain(generated.clone()).collect();
     }

@@ -2,13 +2,13 @@
 
 pub(super) mod encryption;
 mod filter;
-pub mod letters;
+pub mod dead_letters;
 pub mod status;
 mod test_delivery;
 
 use std::sync::Arc;
 
-use peat_gateway_api_types::invisible_chars::is_hidden;
+use peat_gateway_api_types::invisible_chars::is_invisible;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
 use peat_gateway_keys::Keyring;
@@ -281,7 +281,7 @@ impl Sinks {
 /// Validates a sink's name and trims surrounding whitespace.
 fn checked_name(given: Option<String>) -> Result<Option<String>, Error> {
     let Some(name) = given.as_deref().map(str::trim) else { return Ok(None) };
-    if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_hidden(one)) {
+    if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_invisible(one)) {
         let detail = format!(
             "a sink's name must have at most {NAME_BYTES_MAX} bytes and no invisible characters"
         );

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use peat_gateway_api_types::{self as api_types, SinkState};
 use peat_gateway_cdc::attempt_log::FAILING_MS_MAX;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::record::{Attempt, Cursor, HaltCause, LetterState, Sink};
+use peat_gateway_state::record::{Attempt, Cursor, HaltCause, DeadLetterState, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use serde::Serialize;
 
@@ -142,8 +142,8 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
     let Progress { cursor, lag, .. } = progress(reader, sink)?;
     let state = SinkState::of(sink, &cursor);
     // The number of dead letters per sink is bounded.
-    let letters = query::letters(reader, org_id, sink_id, None, usize::MAX)?;
-    let rejected = letters.iter().filter(|letter| letter.state == LetterState::Refused);
+    let letters = query::dead_letters(reader, org_id, sink_id, None, usize::MAX)?;
+    let rejected = letters.iter().filter(|letter| letter.state == DeadLetterState::Refused);
     let last_rejection =
         rejected.clone().max_by_key(|letter| letter.refused_at).map(|letter| &letter.answer);
     let documents: BTreeSet<_> =

@@ -89,7 +89,7 @@ impl Sinks {
         let index = snapshot.index();
         drop(snapshot);
         let (events, began) = ([test_event(org, app)], Instant::now());
-        let opened = settings.open(&OpenContext::for_trial(
+        let opened = settings.open(&OpenContext::standalone(
             org,
             &credentials.unwrap_or_default(),
             &self.sink_settings,

@@ -11,11 +11,11 @@ use peat_gateway_mesh::bundle::CertificateBundle;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_state::Space;
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::record::{EnrollmentPolicy, Grounds, Tier, permission};
+use peat_gateway_state::record::{EnrollmentPolicy, AdmissionBasis, Tier, permission};
 use zeroize::Zeroizing;
 
 use super::*;
-use crate::enrollment::certificates::{NewCertificate, Renewal, Revoking};
+use crate::enrollment::certificates::{NewCertificate, Renewal, RevocationRequest};
 use crate::enrollment::proof::{Proof, Purpose, statement};
 use crate::enrollment::tokens::NewToken;
 use crate::enrollment::{Admission, Applicant, Enrolled, Evidence};
@@ -119,7 +119,7 @@ async fn a_device_with_a_token_gets_what_it_needs_to_join_the_mesh() {
     assert!(first.formation_secret.is_some());
     assert_eq!(first.certificate.tier, Tier::Regional);
     let grounds = &first.certificate.grounds;
-    assert!(matches!(grounds, Grounds::Token(id) if id.as_str() == token_id), "{grounds:?}");
+    assert!(matches!(grounds, AdmissionBasis::Token(id) if id.as_str() == token_id), "{grounds:?}");
     assert!(first.renew_after.unwrap() > now_ms());
     // If the response was lost, the same key gets the same certificate again. Another key is rejected.
     let again = service.enrollment.enroll(applicant(1, "drone-1", Some(&secret))).await.unwrap();
@@ -351,8 +351,8 @@ async fn field_signed_certificate_is_registered_and_revoked_with_its_issuer() {
     *corrupt.last_mut().unwrap() ^= 1;
     assert_eq!(code_of(register(corrupt).await), "invalid_certificate");
     let registered = register(field(1, &mesh_id)).await.unwrap().value;
-    assert_eq!(registered.grounds, Grounds::Delegate(public(1)));
-    let eject = Revoking { eject: true, ..Revoking::default() };
+    assert_eq!(registered.grounds, AdmissionBasis::Delegate(public(1)));
+    let eject = RevocationRequest { eject: true, ..RevocationRequest::default() };
     let ejected = service.certificates.revoke(&call, "acme", "alpha", "lead", eject).await;
     assert_eq!(ejected.unwrap().value.1, 1);
     let revoked = service

@@ -3,14 +3,14 @@ use std::time::Duration;
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT};
 use peat_gateway_state::command::{
-    AppendChanges, DocumentBatch, EventBody, NewEvent, RefusalRecord, RowForm, SequencedEvent,
+    AppendChanges, DocumentBatch, EventBody, NewEvent, RejectionRecord, RowForm, SequencedEvent,
 };
 use peat_gateway_state::ids::{DocumentKey, SinkId};
 use peat_gateway_state::record::{EnrollmentPolicy, EventKind, SinkFilter, SinkKind, SinkStart};
 use serde_json::json;
 
 use super::super::formations::NewFormation;
-use super::super::journal::Followed;
+use super::super::journal::FollowerEvent;
 use super::super::sinks::NewSink;
 use super::*;
 
@@ -139,7 +139,7 @@ async fn journal_follower_sees_events_appended_after_it_started() {
     change(&cluster, &mut document, 2);
     for (follower, sequences) in [(&mut follower, vec![2]), (&mut from_start, vec![1, 2])] {
         let next = tokio::time::timeout(Duration::from_secs(5), follower.next());
-        let Some(Followed::Events(events)) = next.await.unwrap().unwrap() else {
+        let Some(FollowerEvent::Events(events)) = next.await.unwrap().unwrap() else {
             panic!("expected events");
         };
         assert_eq!(events.iter().map(|event| event.sequence).collect::<Vec<_>>(), sequences);
@@ -178,7 +178,7 @@ async fn audit_is_filtered_by_formation_and_rejections_are_written_once() {
         .unwrap()
         .value;
     assert_eq!((rest.entries.len(), rest.left.is_empty()), (1, true));
-    let rejection = RefusalRecord {
+    let rejection = RejectionRecord {
         org_id: None,
         actor: Actor {
             principal: "anonymous".to_owned(),

@@ -32,7 +32,7 @@ pub(super) struct Feed {
 impl Feed {
     /// Starts at the latest state. Blocking.
     pub(super) fn new(tap: Tap) -> Self {
-        let (view, _) = tap.look();
+        let (view, _) = tap.poll();
         Self {
             tap,
             complete_after: view.applied_index(),
@@ -57,7 +57,7 @@ impl Feed {
 
     /// Collects the changes since the last call, and returns the current index. Blocking.
     pub(super) fn poll(&mut self) -> Result<u64, Error> {
-        let (view, touched) = self.tap.look();
+        let (view, touched) = self.tap.poll();
         let (index, before) = (view.applied_index(), std::mem::replace(&mut self.view, view));
         self.polled_at = Instant::now();
         match touched.map(|touched| notices(&touched, &before, &self.view)).transpose() {

@@ -21,7 +21,7 @@ use serde::Deserialize;
 
 use super::access::Authenticator;
 use super::flow::{EventFlow, Flow, Flows};
-use super::reach::Reach;
+use super::scope::Scope;
 use super::restored::{Restore, Restored};
 use super::status::{ClusterStatus, Status};
 use super::store::Store;
@@ -48,7 +48,7 @@ pub enum Topic {
 }
 
 /// A message to a watcher.
-pub enum News {
+pub enum WatchEvent {
     /// The client should reload these paths.
     Changed(Vec<ChangedPath>),
     /// The flow of each organization, keyed by its path.
@@ -121,7 +121,7 @@ impl Watches {
     pub async fn start(
         &self,
         call: Call,
-        reach: Reach,
+        reach: Scope,
         topics: Vec<Topic>,
         after: Option<u64>,
     ) -> Result<Reply<Watcher>, Error> {

@@ -10,10 +10,10 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::feed::{Feed, Round};
-use super::{CHANGES_INTERVAL, ChangedPath, News, Topic, Watches};
+use super::{CHANGES_INTERVAL, ChangedPath, WatchEvent, Topic, Watches};
 use crate::access::{Operation, Resource};
 use crate::flow::Flow;
-use crate::reach::Reach;
+use crate::scope::Scope;
 use crate::{Call, Error, Kind};
 
 /// Interval between flow messages.
@@ -31,13 +31,13 @@ const LINGER: Duration = Duration::from_secs(10);
 
 /// The channel to a client. Each message carries the log index up to which all changes have been
 /// sent.
-type UpdateSender = mpsc::Sender<(u64, News)>;
+type UpdateSender = mpsc::Sender<(u64, WatchEvent)>;
 
 /// One client's subscription to changes.
 pub struct Watcher {
     pub(super) watches: Watches,
     pub(super) call: Mutex<Call>,
-    pub(super) reach: Reach,
+    pub(super) reach: Scope,
     pub(super) topics: Vec<Topic>,
     pub(super) feed: Arc<Mutex<Feed>>,
     pub(super) position: AtomicU64,
@@ -77,7 +77,7 @@ impl Watcher {
             let differs = now.grants().ne(before.grants());
             self.call.lock().unwrap_or_else(PoisonError::into_inner).caller = now;
             if differs {
-                send(sender, self.position(), News::Reset("your permissions changed")).await?;
+                send(sender, self.position(), WatchEvent::Reset("your permissions changed")).await?;
             }
         }
     }
@@ -95,8 +95,8 @@ impl Watcher {
                     _ if !self.topics.contains(&Topic::Changed) => None,
                     Some(rounds) => Some(self.visible(&rounds))
                         .filter(|paths| !paths.is_empty())
-                        .map(News::Changed),
-                    None => Some(News::Reset("this node no longer has those changes")),
+                        .map(WatchEvent::Changed),
+                    None => Some(WatchEvent::Reset("this node no longer has those changes")),
                 };
                 if let Some(news) = news {
                     send(sender, index, news).await?;
@@ -137,7 +137,7 @@ impl Watcher {
                 })
                 .map(|(org, (_, flow))| (format!("/orgs/{org}"), Flow::clone(flow)))
                 .collect();
-            send(sender, self.position(), News::Flow(visible)).await?;
+            send(sender, self.position(), WatchEvent::Flow(visible)).await?;
             sleep(FLOW_INTERVAL).await;
         }
     }
@@ -155,7 +155,7 @@ impl Watcher {
                 let outline: Vec<_> = cluster.0.nodes.iter().map(outline).collect();
                 if outline != sent || due <= Instant::now() {
                     (sent, due) = (outline, Instant::now() + QUIET_CLUSTER_INTERVAL);
-                    send(sender, self.position(), News::Cluster(cluster)).await?;
+                    send(sender, self.position(), WatchEvent::Cluster(cluster)).await?;
                 }
             }
             sleep(CLUSTER_INTERVAL).await;
@@ -169,7 +169,7 @@ fn outline(node: &NodeStatus) -> impl PartialEq + use<> {
     (node.node_id, node.role, node.voter, alarms)
 }
 
-async fn send(sender: &UpdateSender, index: u64, news: News) -> Result<(), Error> {
+async fn send(sender: &UpdateSender, index: u64, news: WatchEvent) -> Result<(), Error> {
     let sent = sender.send_timeout((index, news), SEND_TIMEOUT).await;
     sent.map_err(|_| Error::new(Kind::Unavailable, "timeout", "the client stopped reading"))
 }

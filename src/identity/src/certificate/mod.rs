@@ -52,7 +52,7 @@ impl Checker {
     /// Verifies a certificate and returns its identity. `chain` starts with the leaf certificate.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason, or [`Error::Unavailable`] if the revocation status can't be determined.
+    /// [`Error::RejectedEvent`] with the reason, or [`Error::Unavailable`] if the revocation status can't be determined.
     pub async fn verify(
         &self,
         chain: &[CertificateDer<'static>],
@@ -88,9 +88,9 @@ impl Checker {
             let (name, validity) = (&issuer.fields.subject, issuer.fields.validity);
             let period = format!("from {} until {}", validity.not_before, validity.not_after);
             findings.push(if issuer.validity_ms().contains(&now_ms) {
-                Finding::good(format!("the CA {name} is valid {period}"))
+                Finding::passed(format!("the CA {name} is valid {period}"))
             } else {
-                Finding::bad(format!("the CA {name} is only valid {period}: replace it"))
+                Finding::failed(format!("the CA {name} is only valid {period}: replace it"))
             });
         }
         findings.extend(self.sources.check(now_ms).await);
@@ -101,7 +101,7 @@ impl Checker {
 /// Parses the certificates in a PEM string, preserving their order.
 ///
 /// # Errors
-/// [`Error::Refused`] if there is no certificate, or a malformed one.
+/// [`Error::RejectedEvent`] if there is no certificate, or a malformed one.
 pub fn read_chain(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
     let chain = x509::read_pem(pem, "CERTIFICATE").map_err(rejected)?;
     if chain.is_empty() {

@@ -220,7 +220,7 @@ impl Sources {
     /// Queries each source in the settings, bypassing the cache.
     pub(super) async fn check(&self, now_ms: u64) -> Vec<Finding> {
         if self.mode == Revocation::Off {
-            return vec![Finding::good(
+            return vec![Finding::passed(
                 "revocation checking is off: a lost card works until it expires",
             )];
         }
@@ -228,12 +228,12 @@ impl Sources {
             let name =
                 format!("the revocation list of {} in {source}", list.value.issuer.fields.subject);
             if list.is_valid_at(now_ms, 0) {
-                Finding::good(format!("{name} is up to date"))
+                Finding::passed(format!("{name} is up to date"))
             } else {
-                Finding::bad(format!("{name} is out of date: get a newer one"))
+                Finding::failed(format!("{name} is out of date: get a newer one"))
             }
         };
-        let failed = |url: &str, why: String| Finding::bad(format!("failed to query {url}: {why}"));
+        let failed = |url: &str, why: String| Finding::failed(format!("failed to query {url}: {why}"));
         let mut findings: Vec<_> =
             self.stored_lists.iter().map(|list| assess("crls_pem", list)).collect();
         for url in &self.list_urls {
@@ -244,11 +244,11 @@ impl Sources {
             let response = ocsp::send_request(&self.fetcher, url, authority, authority).await;
             findings.push(response.map_or_else(
                 |why| failed(url, why),
-                |_| Finding::good(format!("{url} responds to OCSP requests")),
+                |_| Finding::passed(format!("{url} responds to OCSP requests")),
             ));
         }
         if findings.is_empty() {
-            findings.push(Finding::good("revocation is checked at the URLs in each certificate"));
+            findings.push(Finding::passed("revocation is checked at the URLs in each certificate"));
         }
         findings
     }

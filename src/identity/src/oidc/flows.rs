@@ -10,7 +10,7 @@ use super::claims::quoted;
 use super::discovery::{Metadata, RESPONSE_BYTES_MAX, endpoint};
 use super::token::text;
 use super::{Attempt, Checker, Settings};
-use crate::{Claims, DeviceCode, Error, Identity, Polled};
+use crate::{Claims, DeviceCode, Error, Identity, PollResult};
 
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 
@@ -74,14 +74,14 @@ impl Checker {
         &self,
         device_code: &str,
         now_ms: u64,
-    ) -> Result<Polled<Identity>, Error> {
+    ) -> Result<PollResult<Identity>, Error> {
         let metadata = &self.discovery.current().await?.metadata;
         let url = endpoint(metadata.token_endpoint.as_deref(), "tokens")?;
         let form = [("grant_type", DEVICE_GRANT), ("device_code", device_code)];
         match self.post(metadata, url, &form).await? {
-            Ok(tokens) => self.identify(metadata, &tokens, None, now_ms).await.map(Polled::Done),
-            Err(denial) if denial.code == "authorization_pending" => Ok(Polled::Pending),
-            Err(denial) if denial.code == "slow_down" => Ok(Polled::SlowDown),
+            Ok(tokens) => self.identify(metadata, &tokens, None, now_ms).await.map(PollResult::Done),
+            Err(denial) if denial.code == "authorization_pending" => Ok(PollResult::Pending),
+            Err(denial) if denial.code == "slow_down" => Ok(PollResult::SlowDown),
             Err(denial) => Err(denial.into()),
         }
     }

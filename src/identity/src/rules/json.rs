@@ -16,16 +16,16 @@ const PATH_BYTES_MAX: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = RuleCondition, no_recursion)]
-pub struct Written {
+pub struct RuleCondition {
     /// True if all of these conditions are true.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub all: Option<Vec<Written>>,
+    pub all: Option<Vec<RuleCondition>>,
     /// True if at least one of these conditions is true.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub any: Option<Vec<Written>>,
+    pub any: Option<Vec<RuleCondition>>,
     /// True if this condition is false. A test of a missing claim is neither true nor false.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub not: Option<Box<Written>>,
+    pub not: Option<Box<RuleCondition>>,
     /// The claim to test, such as `realm_access.roles`. A list passes if one of its values does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
@@ -94,7 +94,7 @@ pub enum ConditionError {
     InvalidOperand,
 }
 
-impl Written {
+impl RuleCondition {
     /// Returns the condition that a claim equals a value.
     pub fn equality(claim: String, value: String) -> Self {
         Self { claim: Some(claim), equals: Some(value.into()), ..Self::default() }
@@ -117,7 +117,7 @@ impl Written {
         if depth > DEPTH_MAX {
             return Err(ConditionError::TooDeep);
         }
-        let parts = |operator: &'static str, parts: &[Written]| {
+        let parts = |operator: &'static str, parts: &[RuleCondition]| {
             if parts.is_empty() {
                 return Err(ConditionError::EmptyList { operator });
             }

@@ -9,9 +9,9 @@ mod json;
 use std::fmt;
 
 pub use evaluate::Truth;
-pub use json::{ConditionError, Written};
+pub use json::{ConditionError, RuleCondition};
 
-/// A validated condition. It is built from [`Written`], and displays as human-readable text.
+/// A validated condition. It is built from [`RuleCondition`], and displays as human-readable text.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Condition(Node);
 

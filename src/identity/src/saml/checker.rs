@@ -86,7 +86,7 @@ impl Checker {
     /// Verifies the `SAMLResponse` form field as the response to the given request. CPU-bound.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason.
+    /// [`Error::RejectedEvent`] with the reason.
     pub fn finish(
         &self,
         saml_response: &str,
@@ -99,7 +99,7 @@ impl Checker {
     /// Verifies a `Response` or bare `Assertion`, in base64 or base64url, that a device presents. CPU-bound.
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason.
+    /// [`Error::RejectedEvent`] with the reason.
     pub fn verify(&self, proof: &str, now_ms: u64) -> Result<Identity, Error> {
         self.read(proof, None, now_ms).map_err(rejected)
     }
@@ -108,25 +108,25 @@ impl Checker {
     pub fn check(&self, now_ms: u64) -> Vec<Finding> {
         let Metadata { entity_id, certificates_end: end, .. } = &self.provider;
         let mut findings = vec![
-            Finding::good(format!(
+            Finding::passed(format!(
                 "the provider {entity_id} must have the gateway registered as {} and post responses to {}",
                 self.entity_id, self.acs_url
             )),
             self.sign_in_url().map_or_else(
-                |error| Finding::bad(error.to_string()),
-                |url| Finding::good(format!("users sign in at {url}")),
+                |error| Finding::failed(error.to_string()),
+                |url| Finding::passed(format!("users sign in at {url}")),
             ),
             if end.unix_duration() > Duration::from_millis(now_ms) {
-                Finding::good(format!("the provider's signing certificate is valid until {end}"))
+                Finding::passed(format!("the provider's signing certificate is valid until {end}"))
             } else {
-                Finding::bad(format!(
+                Finding::failed(format!(
                     "the provider's signing certificate expired at {end}: store its new metadata"
                 ))
             },
         ];
         // Keycloak advertises this for a whole realm but enforces it per client, so it isn't an error.
         if self.provider.wants_signed_requests {
-            findings.push(Finding::good(
+            findings.push(Finding::passed(
                 "the provider prefers signed requests: configure it to accept the gateway's unsigned ones",
             ));
         }

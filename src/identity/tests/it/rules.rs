@@ -2,7 +2,7 @@
 
 use peat_gateway_identity::Claims;
 use peat_gateway_identity::rules::Truth::{False, True, Unknown};
-use peat_gateway_identity::rules::{Condition, Written};
+use peat_gateway_identity::rules::{Condition, RuleCondition};
 use proptest::prelude::{ProptestConfig, Strategy, prop_assert_eq, prop_oneof, proptest};
 use proptest::test_runner::RngSeed;
 use serde::Deserialize;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::support::assert_error_contains;
 
 fn condition(written: &Value) -> Result<Condition, String> {
-    let written = Written::deserialize(written).map_err(|error| error.to_string())?;
+    let written = RuleCondition::deserialize(written).map_err(|error| error.to_string())?;
     written.compile().map_err(|error| error.to_string())
 }
 

@@ -9,7 +9,7 @@ use iroh::SecretKey;
 use zeroize::Zeroizing;
 
 use super::collections::Collections;
-use super::habits::Habits;
+use super::profile::PeerProfile;
 use super::workload::Workload;
 use crate::bundle::CertificateBundle;
 use crate::endpoint::PeerAddress;
@@ -38,7 +38,7 @@ impl Pacing {
 /// How a write affects a document's history.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum History {
-    /// Determined by the device's [`Habits`].
+    /// Determined by the device's [`PeerProfile`].
     #[default]
     Default,
     /// Every write starts an unrelated history, as in peat-protocol's typed collections.
@@ -71,7 +71,7 @@ pub struct NodeConfig {
     /// Limits on how fast the device starts syncs.
     pub pacing: Pacing,
     /// Whether the device tolerates peer failures, or imitates a released library version.
-    pub habits: Habits,
+    pub habits: PeerProfile,
     /// How a write affects a document's history.
     pub history: History,
     /// Whether a write re-creates a document that has a tombstone, instead of failing. The device
@@ -105,7 +105,7 @@ impl NodeConfig {
             certified: None,
             collections: Collections::default(),
             pacing: Pacing::Stock,
-            habits: Habits::default(),
+            habits: PeerProfile::default(),
             history: History::default(),
             writes_after_tombstone: false,
             batched: false,

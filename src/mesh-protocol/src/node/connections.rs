@@ -39,7 +39,7 @@ pub(super) async fn run(
     }
     let mut acceptor = endpoint.acceptor(key);
     if let Some(certified) = &config.certified {
-        acceptor = acceptor.demanding(Arc::clone(certified));
+        acceptor = acceptor.require_certificates(Arc::clone(certified));
     }
     let accepting = accept(node.clone(), acceptor);
     tokio::join!(accepting, poll(node, config.pacing));

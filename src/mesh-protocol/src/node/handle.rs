@@ -180,7 +180,7 @@ impl NodeHandle {
     }
 
     /// Requests a full sync from every connected peer, as an observer would.
-    pub fn ask_for_everything(&self) {
+    pub fn request_full_sync(&self) {
         self.lock().request_full_sync();
     }
 }

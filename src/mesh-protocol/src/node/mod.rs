@@ -18,11 +18,11 @@ mod config;
 mod connections;
 pub mod document;
 mod event;
-pub mod habits;
+pub mod profile;
 mod handle;
 mod limiter;
 mod negotiate;
-mod published;
+mod released;
 mod replica;
 mod saved;
 mod session;
@@ -45,7 +45,7 @@ use crate::formation_key::{FormationKey, FormationKeyError};
 use crate::frame::{FRAME_FIXED_BYTES, Frame};
 use crate::identity;
 pub use config::{History, NodeConfig, Pacing};
-use habits::Habits;
+use profile::PeerProfile;
 pub use handle::{Change, DocumentState, NodeHandle, Status};
 use replica::Replica;
 use saved::Saver;
@@ -279,12 +279,12 @@ async fn keep_links(
     config: Arc<NodeConfig>,
 ) {
     match config.habits {
-        Habits::Gentle => connections::run(node, endpoint, key, config).await,
-        Habits::PeatMesh(profile) => {
-            published::run_library(node, endpoint, key, config, profile).await;
+        PeerProfile::Gentle => connections::run(node, endpoint, key, config).await,
+        PeerProfile::PeatMesh(profile) => {
+            released::run_library(node, endpoint, key, config, profile).await;
         }
-        Habits::PeatProtocol(profile) => {
-            published::run_device(node, endpoint, key, config, profile).await;
+        PeerProfile::PeatProtocol(profile) => {
+            released::run_device(node, endpoint, key, config, profile).await;
         }
     }
 }

@@ -9,8 +9,8 @@ use tokio::sync::{Notify, broadcast};
 
 use super::collections::{Collections, SyncMode};
 use super::event::{EVENTS_MAX, Event};
-use super::habits::Habits;
-use super::published::peers::Peers;
+use super::profile::PeerProfile;
+use super::released::peers::Peers;
 use super::session::Session;
 use super::{DocumentState, History, NodeConfig, Pacing, Status};
 use crate::frame::{Frame, FrameKind};
@@ -26,7 +26,7 @@ pub(super) type SessionId = u64;
 pub(super) struct Replica {
     pub(super) node_name: String,
     pub(super) collections: Collections,
-    pub(super) profile: Habits,
+    pub(super) profile: PeerProfile,
     pub(super) history: History,
     pub(super) writes_after_tombstone: bool,
     pacing: Pacing,
@@ -48,7 +48,7 @@ pub(super) struct Replica {
 
 impl Replica {
     pub(super) fn new(config: &NodeConfig) -> Self {
-        let events_max = if config.habits == Habits::Gentle { 1 } else { EVENTS_MAX };
+        let events_max = if config.habits == PeerProfile::Gentle { 1 } else { EVENTS_MAX };
         Self {
             node_name: config.node_name.clone(),
             collections: config.collections.clone(),

@@ -12,12 +12,12 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use iroh::endpoint::{Connection, RecvStream, SendStream, presets};
 use iroh::{Endpoint, EndpointAddr, RelayMode, SecretKey, TransportAddr};
-use peat_gateway_mesh::admission::{Enroll, FAREWELL_TIMEOUT, NoResponse, REQUEST_TIMEOUT};
+use peat_gateway_mesh::admission::{Enroll, CLOSE_TIMEOUT, NoResponse, REQUEST_TIMEOUT};
 use peat_gateway_mesh::bundle::CertificateBundle;
 use peat_gateway_mesh::certificate::{Permissions, Tier};
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{
-    CLOSE_CERTIFICATE_REQUIRED, LinkError, MeshEndpoint, PeerAddress, STRANGER_WINDOW_BYTES,
+    CLOSE_CERTIFICATE_REQUIRED, LinkError, MeshEndpoint, PeerAddress, UNAUTHENTICATED_WINDOW_BYTES,
 };
 use peat_gateway_mesh::enrollment::{
     Application, Decision, ENROLL_ALPN, EnrollmentError, EnrollmentRequest, EnrollmentResponse,
@@ -140,7 +140,7 @@ async fn server(enroller: Arc<dyn Enroll>) -> EnrollmentServer {
     let endpoint = endpoint("office").await;
     let address = PeerAddress { id: endpoint.id(), sockets: endpoint.local_addrs() };
     let links = Arc::new(AtomicUsize::new(0));
-    let mut acceptor = endpoint.acceptor(formation_key()).admitting(enroller);
+    let mut acceptor = endpoint.acceptor(formation_key()).with_enrollment(enroller);
     let counted = Arc::clone(&links);
     let serving = tokio::spawn(async move {
         let mut open = Vec::new();
@@ -322,7 +322,7 @@ async fn stalled_devices_time_out_without_delaying_others() {
     let enrolling = timeout(Duration::from_secs(5), other.enroll(&server.address, &request));
     assert_eq!(reason(enrolling.await.unwrap().unwrap()), "unknown token");
     assert!(silent.close_reason().is_none() && not_reading.close_reason().is_none());
-    let wait_max = TEST_TIMEOUT + REQUEST_TIMEOUT.max(FAREWELL_TIMEOUT);
+    let wait_max = TEST_TIMEOUT + REQUEST_TIMEOUT.max(CLOSE_TIMEOUT);
     timeout(wait_max, async { tokio::join!(silent.closed(), not_reading.closed()) }).await.unwrap();
 }
 
@@ -356,7 +356,7 @@ async fn unauthenticated_peer_has_a_small_receive_window() {
     let server = server(TokenEnroller::open()).await;
     let (connection, ..) = &raw_device(&server).await;
     let (mut unread, _receive) = connection.open_bi().await.unwrap();
-    let oversized = vec![0; STRANGER_WINDOW_BYTES as usize * 2];
+    let oversized = vec![0; UNAUTHENTICATED_WINDOW_BYTES as usize * 2];
     let written = timeout(Duration::from_secs(1), unread.write_all(&oversized)).await;
     assert!(written.is_err(), "{written:?}");
 }

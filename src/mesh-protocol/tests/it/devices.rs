@@ -13,7 +13,7 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::MeshEndpoint;
 use peat_gateway_mesh::handshake;
 use peat_gateway_mesh::identity::{SecretKey, endpoint_id, endpoint_secret};
-use peat_gateway_mesh::node::habits::{Habits, PeatProtocol};
+use peat_gateway_mesh::node::profile::{PeerProfile, PeatProtocol};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -23,7 +23,7 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn settings(peers: &[&Endpoint], habits: PeatProtocol) -> NodeConfig {
     let mut settings = config("device");
-    settings.habits = Habits::PeatProtocol(habits);
+    settings.habits = PeerProfile::PeatProtocol(habits);
     settings.peers = peers.iter().map(|peer| raw::address(peer)).collect();
     settings
 }
@@ -72,7 +72,7 @@ async fn peat_protocol_device_syncs_with_a_gentle_device() {
     // The peat-protocol device has to dial, because a gentle device doesn't dial in its dialect.
     let (first, second) = pair(|config| {
         if config.node_name == "node-b" {
-            config.habits = Habits::PeatProtocol(PeatProtocol::default());
+            config.habits = PeerProfile::PeatProtocol(PeatProtocol::default());
         }
     })
     .await;

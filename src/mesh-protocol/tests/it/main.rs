@@ -10,6 +10,6 @@ mod handshake;
 mod hostile_input;
 mod link;
 mod nodes;
-mod published;
+mod released;
 mod support;
 mod vectors;

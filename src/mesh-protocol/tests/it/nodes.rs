@@ -102,7 +102,7 @@ async fn only_a_hundred_documents_are_pushed_but_a_negentropy_init_gets_all() {
     until("the first push", count, |count| *count >= 100).await;
     assert!(second.documents().len() < 250, "{}", second.documents().len());
     assert!(first.status().dropped >= 250, "{}", first.status());
-    second.ask_for_everything();
+    second.request_full_sync();
     let documents = converged(&first, &second).await;
     assert_eq!(documents.len(), 500);
 }

@@ -82,9 +82,9 @@ async fn bind<J: Journal>(
     formation: &Formation,
     identity: &SecretKey,
 ) -> Result<MeshEndpoint, BindError> {
-    let bind = context.observer.service.mesh_addresses().bind;
+    let bind = context.observer.service.formations.mesh_addresses().bind;
     let at = |port| MeshEndpoint::bind(identity.clone(), SocketAddr::new(bind.ip(), port));
-    let fixed = context.observer.service.mesh_addresses().port(formation.mesh_slot);
+    let fixed = context.observer.service.formations.mesh_addresses().port(formation.mesh_slot);
     let known =
         fixed.or_else(|| context.observer.ports.last(&context.proposer.org, &formation.app_id));
     if let Some(port) = known {

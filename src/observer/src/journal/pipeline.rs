@@ -17,7 +17,7 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::ids::{AppId, DocumentKey, PublicKey};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::{Command, Outcome, Refusal, codec};
+use peat_gateway_state::{Command, Outcome, Rejection, codec};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -164,7 +164,7 @@ impl<J: Journal> Pipeline<J> {
                 Err(rejection) if rejection.code == code::MISSING_ANCESTOR => {
                     Notice::Diverged(document)
                 }
-                Err(Refusal { code, detail, .. }) => {
+                Err(Rejection { code, detail, .. }) => {
                     Notice::Failed(document, format!("{code}: {detail}"))
                 }
             };
@@ -179,7 +179,7 @@ impl<J: Journal> Pipeline<J> {
     }
 
     /// Records the gap that a rejected item leaves, or clears the gap that an accepted one fills.
-    fn update_gaps(&self, item: &Item, rejection: Option<&Refusal>) {
+    fn update_gaps(&self, item: &Item, rejection: Option<&Rejection>) {
         let gaps = self.proposer.metrics.gaps.of(&self.proposer.org, &item.app);
         let document = item.document.as_str();
         let Some(rejection) = rejection else {
@@ -198,7 +198,7 @@ impl<J: Journal> Pipeline<J> {
     }
 
     /// Proposes items as one command, retrying while the cluster can't accept it.
-    async fn append(&self, items: &[&Item]) -> Result<Result<(), Refusal>, RestartRequired> {
+    async fn append(&self, items: &[&Item]) -> Result<Result<(), Rejection>, RestartRequired> {
         let mut batches: Vec<DocumentBatch> = Vec::new();
         let includes_senders = self.proposer.journal.version() >= IDENTITY_FROM;
         for item in items {
@@ -252,7 +252,7 @@ impl<J: Journal> Pipeline<J> {
         &self,
         item: &Item,
         event: &NewEvent,
-    ) -> Result<Result<SequencedEvent, Refusal>, RestartRequired> {
+    ) -> Result<Result<SequencedEvent, Rejection>, RestartRequired> {
         if event::encoded_bytes(event) <= ITEM_BYTES_MAX {
             return Ok(Ok(SequencedEvent::Inline(event.clone())));
         }

@@ -9,7 +9,7 @@ use peat_gateway_state::command::{PART_BYTES_MAX, StagePart};
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::{Command, Outcome, Refusal, RefusalKind};
+use peat_gateway_state::{Command, Outcome, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
 
 use super::Journal;
@@ -67,7 +67,7 @@ impl<J: Journal> Proposer<J> {
         app: &AppId,
         document: &DocumentKey,
         bytes: &[u8],
-    ) -> Result<Result<(Hash32, u32), Refusal>, RestartRequired> {
+    ) -> Result<Result<(Hash32, u32), Rejection>, RestartRequired> {
         let id = Hash32(Sha256::digest(bytes).into());
         let mut parts = 0;
         for chunk in bytes.chunks(PART_BYTES_MAX) {
@@ -113,7 +113,7 @@ impl<J: Journal> Proposer<J> {
         };
         loop {
             match self.journal.propose(command.clone()).await {
-                Ok(Outcome::Refused(rejection)) if rejection.kind == RefusalKind::Fenced => {
+                Ok(Outcome::Refused(rejection)) if rejection.kind == RejectionKind::Fenced => {
                     return Err(RestartRequired(rejection.detail));
                 }
                 Ok(Outcome::Refused(rejection))
@@ -124,7 +124,7 @@ impl<J: Journal> Proposer<J> {
                 Ok(Outcome::Refused(rejection)) if rejection.code == code::JOURNAL_FULL => {
                     report_stall(&rejection.detail);
                 }
-                Ok(Outcome::Refused(rejection)) if rejection.kind == RefusalKind::Unavailable => {}
+                Ok(Outcome::Refused(rejection)) if rejection.kind == RejectionKind::Unavailable => {}
                 Ok(outcome) => return Ok(outcome),
                 Err(ProposeError::NoSpace(_)) => report_stall("the cluster is out of disk space"),
                 Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {}

@@ -149,7 +149,7 @@ impl ActivityTracker {
             frames: self.inner.frames.load(Ordering::Relaxed),
             has_dropped_replies,
             has_outstanding_changes,
-            is_processing: self.sender.is_worked_on(),
+            is_processing: self.sender.is_peer_processing(),
             replies,
         }
     }

@@ -175,7 +175,7 @@ pub(crate) async fn run(context: DialContext, targets: Targets, enrollment: Arc<
         tasks.spawn(dial(context.clone(), inbound.clone(), id, target));
     }
     let DialContext { endpoint, key, shutdown, .. } = &context;
-    let mut acceptor = endpoint.acceptor((**key).clone()).admitting(enrollment);
+    let mut acceptor = endpoint.acceptor((**key).clone()).with_enrollment(enrollment);
     loop {
         let accepted = tokio::select! {
             () = shutdown.cancelled() => break,

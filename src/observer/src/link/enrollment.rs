@@ -57,7 +57,7 @@ impl Enroll for EnrollmentHandler {
             EnrollmentError::BadSignature => "proof_refused",
             _ => "malformed_request",
         };
-        self.service.device_refused(&source, self.org.as_str());
+        self.service.enrollment.count_rejection(&source, self.org.as_str());
         self.audit(&source, code);
     }
 }
@@ -71,7 +71,7 @@ impl EnrollmentHandler {
     async fn decide(&self, request: &EnrollmentRequest, source: &str) -> Result<Decision, Error> {
         let application = request.application();
         self.check(application)
-            .inspect_err(|_| self.service.device_refused(source, self.org.as_str()))?;
+            .inspect_err(|_| self.service.enrollment.count_rejection(source, self.org.as_str()))?;
         // A token that isn't UTF-8 is rejected like an unknown token.
         let token = String::from_utf8_lossy(&application.token).into_owned();
         let applicant = Applicant {
@@ -85,7 +85,7 @@ impl EnrollmentHandler {
             source: source.to_owned(),
             request_id: ulid::Ulid::generate().to_string(),
         };
-        match self.service.enroll(applicant).await?.value {
+        match self.service.enrollment.enroll(applicant).await?.value {
             Admission::Enrolled(enrolled) => {
                 let certificate = MeshCertificate::decode(&enrolled.certificate.encoded)
                     .map_err(Error::internal)?;
@@ -137,6 +137,6 @@ impl EnrollmentHandler {
     /// Counts a rejection for the audit log.
     fn audit(&self, source: &str, code: &str) {
         let target = format!("peat/enroll/1 {}/{}", self.org, self.app);
-        self.service.refusals().count(source, &Caller::Anonymous, target, code.to_owned());
+        self.service.rejections.counts().count(source, &Caller::Anonymous, target, code.to_owned());
     }
 }

@@ -57,14 +57,14 @@ impl OwnCertificate {
         actor: Actor,
     ) {
         let (org, app) = (org.as_str(), app.as_str());
-        match service.own_certificate(org, app, key).await {
+        match service.gateway_certificates.get(org, app, key).await {
             Ok(Some(certificate)) => self.announce(&certificate),
             Ok(None) => {}
             Err(error) => tracing::debug!(%error, "failed to look up the gateway's certificate"),
         }
         loop {
             self.issuance_requested.notified().await;
-            match service.certify_itself(org, app, key, actor.clone()).await {
+            match service.gateway_certificates.get_or_issue(org, app, key, actor.clone()).await {
                 Ok(certificate) => {
                     self.announce(&certificate);
                     sleep(PROPAGATION_TIME).await;

@@ -31,7 +31,7 @@ type ByDevice = BTreeMap<(OrgId, AppId, EndpointId), &'static str>;
 
 /// The connection errors of all formations' devices. Cheap to clone.
 #[derive(Clone)]
-pub struct Troubles {
+pub struct PeerErrors {
     known: Arc<Mutex<ByDevice>>,
     duplicates: Arc<Mutex<DuplicateKeys>>,
     notices: Notices,
@@ -41,13 +41,13 @@ pub struct Troubles {
 /// The connection errors of one formation's devices. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct FormationPeerErrors {
-    all: Troubles,
+    all: PeerErrors,
     org: OrgId,
     app: AppId,
     gaps: FormationGaps,
 }
 
-impl Troubles {
+impl PeerErrors {
     /// Creates an empty list, which is published through `notices` and the gauge `count`.
     pub fn new(notices: Notices, count: IntGauge) -> Self {
         Self { known: Arc::default(), duplicates: Arc::default(), notices, count }
@@ -61,7 +61,7 @@ impl Troubles {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&mut known);
         self.count.set(i64::try_from(known.len()).unwrap_or(i64::MAX));
-        self.notices.note(NOTICE, describe(&known));
+        self.notices.set(NOTICE, describe(&known));
         changed
     }
 }
@@ -136,7 +136,7 @@ impl FormationPeerErrors {
                 listed.join("; ")
             )
         });
-        self.all.notices.note(DUPLICATE_KEYS_NOTICE, problem);
+        self.all.notices.set(DUPLICATE_KEYS_NOTICE, problem);
     }
 
     /// Records that a device is connected.

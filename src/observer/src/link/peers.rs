@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_state::Command;
-use peat_gateway_state::command::{IDENTITY_FROM, PEAT_NODE_FROM, RememberPeers};
+use peat_gateway_state::command::{IDENTITY_FROM, PEAT_NODE_FROM, RecordPeers};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::record::{Peer, PeerDialect, PeerLink};
 
@@ -137,7 +137,7 @@ pub(crate) async fn persist_peers<J: Journal>(
     linked.extend(present.into_iter().map(|peer| (peer.peer_id.clone(), peer)));
     let peers: Vec<Peer> = linked.values().cloned().collect();
     for peers in peers.chunks(PEERS_PER_COMMAND_MAX) {
-        let command = Command::RememberPeers(RememberPeers {
+        let command = Command::RememberPeers(RecordPeers {
             fence: proposer.journal.fence(),
             org_id: proposer.org.clone(),
             app_id: app.clone(),

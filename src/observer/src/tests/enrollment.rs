@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use peat_gateway_cluster::Consistency;
-use peat_gateway_control::enrollment::certificates::Revoking;
+use peat_gateway_control::enrollment::certificates::RevocationRequest;
 use peat_gateway_control::enrollment::proof::{Proof, Purpose, statement};
 use peat_gateway_control::enrollment::requests::Approval;
 use peat_gateway_control::enrollment::tokens::NewToken;
@@ -60,14 +60,14 @@ impl Gateway {
     async fn start(policy: EnrollmentPolicy, quotas: QuotaChanges) -> Self {
         let keyring = Keyring::local(Kek::from_bytes(&[9; 32]));
         let service = Service::over(Arc::new(Memory::start()), keyring, Settings::default());
-        service.create_organization(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
+        service.organizations.create(&call(), "acme", "Acme".to_owned(), quotas).await.unwrap();
         let new = NewFormation {
             app_id: "alpha".to_owned(),
             enrollment_policy: policy,
             static_peers: Vec::new(),
             enrollment: None,
         };
-        let formation = service.create_formation(&call(), "acme", new).await.unwrap().value;
+        let formation = service.formations.create(&call(), "acme", new).await.unwrap().value;
         let handler = EnrollmentHandler {
             service: service.clone(),
             org: formation.org_id,
@@ -88,7 +88,7 @@ impl Gateway {
             permissions: 0,
             certificate_validity_ms: None,
         };
-        let created = self.service.create_token(&call(), "acme", new).await.unwrap().value;
+        let created = self.service.enrollment_tokens.create(&call(), "acme", new).await.unwrap().value;
         created.secret.unwrap().as_str().to_owned()
     }
 
@@ -129,7 +129,7 @@ impl Gateway {
             request_id: "test".to_owned(),
         };
         let proof = Proof { timestamp_ms, signature };
-        self.service.enroll_with_proof(applicant, &proof).await.map(|reply| reply.value)
+        self.service.enrollment.enroll_with_proof(applicant, &proof).await.map(|reply| reply.value)
     }
 }
 
@@ -141,12 +141,12 @@ async fn device_in_a_strict_formation_waits_for_an_operator_and_gets_the_decisio
     assert_eq!(gateway.enroll(2, "").await, Decision::Pending);
     // Enrolling over both the mesh and HTTP creates a single request.
     assert!(matches!(gateway.enroll_over_http(1, "").await, Ok(Admission::Waiting(_))));
-    let waiting = service.enrollment_requests(&call(), "acme", "alpha", None, 10).await.unwrap();
+    let waiting = service.enrollment_requests.list(&call(), "acme", "alpha", None, 10).await.unwrap();
     assert_eq!(waiting.value.items.len(), 2);
 
     let (first, second) = (public(1).to_string(), public(2).to_string());
     let approval = Approval { node_id: "unit-1".to_owned(), ..Approval::default() };
-    service.approve_enrollment(&call(), "acme", "alpha", &first, approval).await.unwrap();
+    service.enrollment_requests.approve(&call(), "acme", "alpha", &first, approval).await.unwrap();
     let decision = gateway.enroll(1, "").await;
     let Decision::Approved { certificate, formation_secret: Some(_) } = decision else {
         panic!("{decision:?}")
@@ -157,7 +157,7 @@ async fn device_in_a_strict_formation_waits_for_an_operator_and_gets_the_decisio
     assert_eq!(certificate.encode(), enrolled.certificate.encoded);
 
     let reason = "not ours".to_owned();
-    service.deny_enrollment(&call(), "acme", "alpha", &second, reason.clone()).await.unwrap();
+    service.enrollment_requests.deny(&call(), "acme", "alpha", &second, reason.clone()).await.unwrap();
     assert_eq!(gateway.enroll(2, "").await, Decision::Denied { reason });
 }
 
@@ -171,8 +171,8 @@ async fn exhausted_token_and_revoked_key_get_the_same_error_as_over_http() {
     assert_eq!(error.code, "token_refused");
     assert_eq!(gateway.enroll(2, &token).await, Decision::Denied { reason: error.detail });
 
-    let (service, lost) = (&gateway.service, Revoking::default());
-    service.revoke_certificate(&call(), "acme", "alpha", "unit-1", lost).await.unwrap();
+    let (service, lost) = (&gateway.service, RevocationRequest::default());
+    service.certificates.revoke(&call(), "acme", "alpha", "unit-1", lost).await.unwrap();
     let error = gateway.enroll_over_http(1, &token).await.map(drop).unwrap_err();
     assert_eq!(error.code, "key_revoked");
     assert_eq!(gateway.enroll(1, &token).await, Decision::Revoked { reason: error.detail });
@@ -218,7 +218,7 @@ async fn repeated_invalid_requests_are_rate_limited_and_audited() {
     stopped.cancel();
     gateway.service.rejections.clone().run(stopped).await;
     let written =
-        gateway.service.audit(&call(), None, Default::default(), 100).await.unwrap().value.entries;
+        gateway.service.audit.search(&call(), None, Default::default(), 100).await.unwrap().value.entries;
     let counts: BTreeMap<_, _> = written
         .iter()
         .filter(|entry| entry.target == "peat/enroll/1 acme/alpha")

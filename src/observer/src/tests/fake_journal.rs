@@ -13,7 +13,7 @@ use peat_gateway_state::command::{
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, MeshNodeId, OrgId, PublicKey};
 use peat_gateway_state::record::{Divergence, Document, Peer, Revocation, event_id};
 use peat_gateway_state::space::ReadError;
-use peat_gateway_state::{Actor, Command, Outcome, Refusal, RefusalKind, VERSION, codec};
+use peat_gateway_state::{Actor, Command, Outcome, Rejection, RejectionKind, VERSION, codec};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
@@ -76,7 +76,7 @@ impl FakeJournal {
             && append.batches.iter().any(|batch| batch.document == *document)
         {
             let rejection =
-                Refusal::new(RefusalKind::TooMany, "document_quota_exceeded", "too many documents");
+                Rejection::new(RejectionKind::TooMany, "document_quota_exceeded", "too many documents");
             return rejection.into();
         }
         let mut known = 0;
@@ -88,7 +88,7 @@ impl FakeJournal {
                     SequencedEvent::Inline(event) => event.clone(),
                     SequencedEvent::Staged { id, parts } => {
                         let bytes = stored.joined(id, *parts);
-                        codec::decode(&bytes).expect("staged bytes are an event")
+                        codec::decode_exact(&bytes).expect("staged bytes are an event")
                     }
                 };
                 let id = event_id(
@@ -107,7 +107,7 @@ impl FakeJournal {
                             continue;
                         }
                         if deps.iter().any(|dep| !known_hashes.contains(dep)) {
-                            return Refusal::new(RefusalKind::Invalid, "missing_ancestor", "")
+                            return Rejection::new(RejectionKind::Invalid, "missing_ancestor", "")
                                 .into();
                         }
                         assert!(!document.deleted, "a change of a deleted document");
@@ -131,7 +131,7 @@ impl FakeJournal {
                         }
                         assert!(!document.deleted, "an extension of a deleted document");
                         if deps.iter().any(|dep| !known_hashes.contains(dep)) {
-                            return Refusal::new(RefusalKind::Invalid, "missing_ancestor", "")
+                            return Rejection::new(RejectionKind::Invalid, "missing_ancestor", "")
                                 .into();
                         }
                         known_hashes.extend(hashes);
@@ -206,7 +206,7 @@ impl Journal for FakeJournal {
         match *self.mode.borrow() {
             Mode::Unknown => return Err(ProposeError::Unknown("as told".into())),
             Mode::Full => {
-                return Ok(Refusal::new(RefusalKind::Unavailable, "journal_full", "").into());
+                return Ok(Rejection::new(RejectionKind::Unavailable, "journal_full", "").into());
             }
             _ => {}
         }

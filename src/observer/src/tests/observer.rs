@@ -28,7 +28,7 @@ use super::fake_journal::{FakeJournal, SECRET};
 use crate::document::replica::materialize;
 use crate::journal::Journal;
 use crate::journal::proposer::Proposer;
-use crate::link::peer_errors::Troubles;
+use crate::link::peer_errors::PeerErrors;
 use crate::link::peers::Peers;
 use crate::link::ports::Ports;
 use crate::metrics::Metrics;
@@ -64,7 +64,7 @@ pub(super) fn node_state(bind: SocketAddr) -> crate::Observer {
         node_name: "gateway".into(),
         peers: Peers::default(),
         ports: Ports::default(),
-        troubles: Troubles::new(Notices::default(), metrics.nodes_refused.clone()),
+        troubles: PeerErrors::new(Notices::default(), metrics.nodes_refused.clone()),
         service: service(bind),
         metrics,
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::identity;
-use peat_gateway_mesh::node::habits::{Habits, PeatMesh, PeatProtocol};
+use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh, PeatProtocol};
 use peat_gateway_mesh::node::{MeshNode, NodeConfig};
 use peat_gateway_state::ids::DocumentKey;
 use tokio::time::{Instant, sleep};
@@ -22,8 +22,8 @@ const BACKLOG: u64 = 3_000;
 const SUPPRESSED_WRITE_LIMIT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-fn peat_mesh(dialect: Dialect) -> Habits {
-    Habits::PeatMesh(PeatMesh { dialect, pushes: true, ..PeatMesh::default() })
+fn peat_mesh(dialect: Dialect) -> PeerProfile {
+    PeerProfile::PeatMesh(PeatMesh { dialect, pushes: true, ..PeatMesh::default() })
 }
 
 fn put_all(node: &MeshNode, documents: u64) {
@@ -75,7 +75,7 @@ async fn write_that_a_device_suppresses_arrives_within_seconds() {
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
     let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
     let node = node("node-a", |config| {
-        config.habits = Habits::PeatMesh(habits);
+        config.habits = PeerProfile::PeatMesh(habits);
         config.peers = vec![gateway];
     })
     .await;
@@ -113,7 +113,7 @@ async fn device_that_dials_keeps_its_link_under_a_new_leader() {
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
     let habits = PeatProtocol { wraps_documents: true, ..PeatProtocol::default() };
     let adapt = |config: &mut NodeConfig| {
-        config.habits = Habits::PeatProtocol(habits);
+        config.habits = PeerProfile::PeatProtocol(habits);
         config.peers = vec![gateway];
     };
     let device = node("device", adapt).await;
@@ -204,7 +204,7 @@ async fn device_with_a_wrong_secret_is_counted_until_it_is_removed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_mesh_puts_almost_no_load_on_its_devices() {
     let habits = PeatMesh { pushes: true, polls: false, ..PeatMesh::default() };
-    let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
+    let node = node("node-a", |config| config.habits = PeerProfile::PeatMesh(habits)).await;
     put_all(&node, 300);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
     observer.wait_until_synced(&node, "everything").await;
@@ -238,7 +238,7 @@ async fn idle_mesh_puts_almost_no_load_on_its_devices() {
 async fn polling_device_does_not_open_its_circuit_breaker_for_the_gateway() {
     // The device tolerates more failures than by default, because the machine may be busy.
     let habits = PeatMesh { pushes: true, failures_max: 30, ..PeatMesh::default() };
-    let node = node("node-a", |config| config.habits = Habits::PeatMesh(habits)).await;
+    let node = node("node-a", |config| config.habits = PeerProfile::PeatMesh(habits)).await;
     put_all(&node, 150);
     let observer = Observer::start(FakeJournal::new(), vec![static_peer("node-a", &node)]);
     observer.wait_until_synced(&node, "everything").await;

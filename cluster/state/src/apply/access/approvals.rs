@@ -6,7 +6,7 @@ use crate::apply::work::{ApplyContext, Decided, found, reject};
 use crate::command::{Actor, Command};
 use crate::ids::{OrgId, ScopedId};
 use crate::outcome::Outcome;
-use crate::record::{APPROVALS_MAX, Approval, GuardedAct, REASON_BYTES_MAX};
+use crate::record::{APPROVALS_MAX, Approval, GuardedAction, REASON_BYTES_MAX};
 use crate::rejection::Message;
 use crate::space::Space;
 use crate::{keys, query};
@@ -19,13 +19,13 @@ pub(in crate::apply) fn consume_approval(
     command: &Command,
 ) -> Decided<()> {
     let (org, act) = match command {
-        Command::DeleteOrganization(c) => (&c.org_id, GuardedAct::DeleteOrganization),
+        Command::DeleteOrganization(c) => (&c.org_id, GuardedAction::DeleteOrganization),
         Command::ExportCredentials(c) => {
-            (&c.org_id, GuardedAct::ExportCredentials(c.app_id.clone()))
+            (&c.org_id, GuardedAction::ExportCredentials(c.app_id.clone()))
         }
         Command::RevokeCertificate(c) if c.eject => (
             &c.org_id,
-            GuardedAct::EjectNode { app_id: c.app_id.clone(), node_id: c.node_id.clone() },
+            GuardedAction::EjectNode { app_id: c.app_id.clone(), node_id: c.node_id.clone() },
         ),
         _ => return Ok(()),
     };
@@ -36,7 +36,7 @@ fn consume(
     work: &mut ApplyContext<'_>,
     actor: &Actor,
     org: &OrgId,
-    act: &GuardedAct,
+    act: &GuardedAction,
 ) -> Decided<()> {
     if !query::has_two_person_rule(&work.rows, org)? {
         return Ok(());
@@ -63,7 +63,7 @@ pub(super) fn set_rule(
     if enabled {
         work.rows.put(Space::TwoPersonRule, keys::organization(org), Vec::new())?;
     } else {
-        consume(work, actor, org, &GuardedAct::LiftRule)?;
+        consume(work, actor, org, &GuardedAction::LiftRule)?;
         work.rows.delete(Space::TwoPersonRule, keys::organization(org))?;
     }
     Ok(Outcome::Done)
@@ -73,7 +73,7 @@ pub(super) fn request(
     work: &mut ApplyContext<'_>,
     actor: &Actor,
     id: ScopedId,
-    act: GuardedAct,
+    act: GuardedAction,
     reason: String,
 ) -> Decided {
     if reason.trim().is_empty() || reason.len() > REASON_BYTES_MAX {

@@ -8,7 +8,7 @@ use crate::ids::{AppId, OrgId, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{
     AdmissionRule, Provider, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,
-    Voucher, permission,
+    Attestation, permission,
 };
 use crate::rejection::Message;
 use crate::space::Space;
@@ -62,7 +62,7 @@ pub(in crate::apply) fn delete_rules(
 pub(in crate::apply) fn check_attestation(
     work: &ApplyContext<'_>,
     (org, app): (&OrgId, &AppId),
-    voucher: &Voucher,
+    voucher: &Attestation,
     rules_revision: u64,
     signed: &SignedCertificate,
 ) -> Decided<()> {

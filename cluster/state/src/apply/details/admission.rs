@@ -2,7 +2,7 @@
 
 use super::fields::{permissions, tier};
 use crate::query;
-use crate::record::{AuditDetail, Certificate, Grounds};
+use crate::record::{AuditDetail, Certificate, AdmissionBasis};
 use crate::space::{ReadError, Reader};
 
 /// Returns what a certificate grants.
@@ -22,9 +22,9 @@ pub(super) fn grounds(
 ) -> Result<Vec<AuditDetail>, ReadError> {
     let mut details = vec![AuditDetail::new("grounds", certificate.grounds.word())];
     match &certificate.grounds {
-        Grounds::Token(token) => details.push(AuditDetail::new("token_id", token)),
-        Grounds::Delegate(key) => details.push(AuditDetail::new("delegate", key)),
-        Grounds::Provider(voucher) => details.extend([
+        AdmissionBasis::Token(token) => details.push(AuditDetail::new("token_id", token)),
+        AdmissionBasis::Delegate(key) => details.push(AuditDetail::new("delegate", key)),
+        AdmissionBasis::Provider(voucher) => details.extend([
             AuditDetail::new("proof_hash", voucher.proof_hash),
             AuditDetail::new("rule_id", &voucher.rule_id),
         ]),

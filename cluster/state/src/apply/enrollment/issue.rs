@@ -11,7 +11,7 @@ use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
-    Certificate, EnrollmentCounters, EnrollmentMinute, EnrollmentPolicy, Formation, Grounds,
+    Certificate, EnrollmentCounters, EnrollmentMinute, EnrollmentPolicy, Formation, AdmissionBasis,
     permission,
 };
 use crate::rejection::Message;
@@ -75,7 +75,7 @@ pub(super) fn stored(
     scope: FormationScope<'_>,
     signed: SignedCertificate,
     generation: u32,
-    grounds: Grounds,
+    grounds: AdmissionBasis,
     principal: &str,
 ) -> Certificate {
     Certificate {
@@ -106,19 +106,19 @@ fn consume_entitlement(
     earlier: Option<&Certificate>,
     entitlement: Entitlement,
     counters: &mut EnrollmentCounters,
-) -> Decided<Grounds> {
+) -> Decided<AdmissionBasis> {
     let policy = formation.enrollment_policy;
     match entitlement {
         Entitlement::Open if policy != EnrollmentPolicy::Open => {
             reject(Message::PolicyForbidsOpen { policy })
         }
-        Entitlement::Open => Ok(Grounds::Open),
+        Entitlement::Open => Ok(AdmissionBasis::Open),
         Entitlement::Token { .. } if policy == EnrollmentPolicy::Strict => {
             reject(Message::PolicyForbidsToken { policy })
         }
         Entitlement::Token { token_id, secret_hash } => {
             use_token(work, scope, signed, &token_id, &secret_hash)?;
-            Ok(Grounds::Token(token_id))
+            Ok(AdmissionBasis::Token(token_id))
         }
         Entitlement::Provider { .. } if policy == EnrollmentPolicy::Strict => {
             reject(Message::PolicyForbidsProvider { policy })
@@ -128,26 +128,26 @@ fn consume_entitlement(
             // A device whose mesh certificate has expired may re-enroll with the client certificate that it
             // originally enrolled with.
             match earlier.map(|earlier| &earlier.grounds) {
-                Some(Grounds::Provider(first)) if first.proof_hash == voucher.proof_hash => {}
+                Some(AdmissionBasis::Provider(first)) if first.proof_hash == voucher.proof_hash => {}
                 _ => consume_credential(work, voucher.proof_hash, proof_ends_at)?,
             }
-            Ok(Grounds::Provider(voucher))
+            Ok(AdmissionBasis::Provider(voucher))
         }
-        Entitlement::Operator => Ok(Grounds::Operator),
+        Entitlement::Operator => Ok(AdmissionBasis::Operator),
         Entitlement::Request => {
             let subject = &signed.subject;
             let request = query::enrollment_request(&work.rows, scope.org, scope.app, subject)?;
             match request.filter(|request| request.node_id == signed.node_id) {
                 Some(request) => {
                     request_rows::remove(work, scope, &request, counters)?;
-                    Ok(Grounds::Request)
+                    Ok(AdmissionBasis::Request)
                 }
                 None => reject(Message::RequestForNodeNotFound { key: *subject }),
             }
         }
         Entitlement::Delegate => {
             check_delegate(work, scope, signed)?;
-            Ok(Grounds::Delegate(signed.issuer))
+            Ok(AdmissionBasis::Delegate(signed.issuer))
         }
     }
 }

@@ -29,7 +29,7 @@ use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey};
 use crate::keys;
 use crate::query;
 use crate::record::{
-    CERTIFICATE_BYTES_MAX, Certificate, EnrollmentCounters, Formation, FormationStatus, Grounds,
+    CERTIFICATE_BYTES_MAX, Certificate, EnrollmentCounters, Formation, FormationStatus, AdmissionBasis,
     REASON_BYTES_MAX, permission,
 };
 use crate::rejection::Message;
@@ -68,7 +68,7 @@ impl FormationScope<'_> {
         let node = &certificate.node_id;
         let subject = keys::subject(org, app, &certificate.subject);
         work.rows.put(Space::CertificateSubject, subject, node.as_str().as_bytes().to_vec())?;
-        if let Grounds::Delegate(issuer) = &certificate.grounds {
+        if let AdmissionBasis::Delegate(issuer) = &certificate.grounds {
             let key = keys::delegated(org, app, issuer, node);
             work.rows.put(Space::DelegatedCertificate, key, Vec::new())?;
         }
@@ -87,7 +87,7 @@ impl FormationScope<'_> {
         let FormationScope { org, app } = self;
         deadlines::unschedule(work, self, certificate)?;
         let node = &certificate.node_id;
-        if let Grounds::Delegate(issuer) = &certificate.grounds {
+        if let AdmissionBasis::Delegate(issuer) = &certificate.grounds {
             let key = keys::delegated(org, app, issuer, node);
             work.rows.delete(Space::DelegatedCertificate, key)?;
         }

@@ -51,7 +51,7 @@ fn one_credential_certifies_one_key_and_a_rejection_does_not_consume_it() {
     let proof = judged(&cluster, "first");
     let short = SignedCertificate { expires_at: cluster.now + 1000, ..signed("n1", 1) };
     let first = certificate(&cluster.done(issue("acme", "alpha", short, proof.clone())));
-    assert_eq!(first.grounds, Grounds::Provider(voucher("first")));
+    assert_eq!(first.grounds, AdmissionBasis::Provider(voucher("first")));
     assert_eq!(certificate(&cluster.done(enroll("n1", 1, proof.clone()))), first);
     assert_eq!(cluster.rejected(enroll("n2", 2, proof.clone())), code::PROOF_USED);
     cluster.now += 1000;

@@ -76,7 +76,7 @@ fn key_that_retries_gets_its_existing_certificate_and_consumes_nothing() {
     let mut cluster = Cluster::with_acme();
     cluster.done(create_token("acme", "alpha", "T1", Some(1)));
     let first = certificate(&cluster.done(enroll("n1", 1, by_token("T1"))));
-    assert_eq!((first.generation, &first.grounds), (1, &Grounds::Token(token_id("T1"))));
+    assert_eq!((first.generation, &first.grounds), (1, &AdmissionBasis::Token(token_id("T1"))));
     let again = SignedCertificate { encoded: vec![7; 9], ..signed("n1", 1) };
     let command = issue("acme", "alpha", again, by_token("T1"));
     assert_eq!(certificate(&cluster.done(command)), first);

@@ -65,7 +65,7 @@ fn strict_formation_admits_devices_that_an_operator_approves() {
     // An approval applies only to the requested node ID.
     assert_eq!(cluster.rejected(enroll("n2", 1, Entitlement::Request)), code::REQUEST_NOT_FOUND);
     let approved = certificate(&cluster.done(enroll("n1", 1, Entitlement::Request)));
-    assert_eq!(approved.grounds, Grounds::Request);
+    assert_eq!(approved.grounds, AdmissionBasis::Request);
     assert_eq!(certificate(&cluster.done(request("acme", "alpha", "n1", 1))), approved);
 
     cluster.done(request("acme", "alpha", "n2", 2));

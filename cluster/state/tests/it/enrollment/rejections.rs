@@ -3,7 +3,7 @@
 use peat_gateway_state::command::*;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::record::*;
-use peat_gateway_state::{Command, RefusalKind};
+use peat_gateway_state::{Command, RejectionKind};
 
 use crate::rejections::Case;
 use crate::support::Cluster;

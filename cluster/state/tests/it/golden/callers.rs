@@ -33,10 +33,10 @@ pub(super) fn add(samples: &mut Samples) {
         holder("one"),
     ]);
     samples.add_variants(&[
-        GuardedAct::DeleteOrganization,
-        GuardedAct::ExportCredentials(app("alpha")),
-        GuardedAct::EjectNode { app_id: app("alpha"), node_id: MeshNodeId::from_trusted("drone") },
-        GuardedAct::LiftRule,
+        GuardedAction::DeleteOrganization,
+        GuardedAction::ExportCredentials(app("alpha")),
+        GuardedAction::EjectNode { app_id: app("alpha"), node_id: MeshNodeId::from_trusted("drone") },
+        GuardedAction::LiftRule,
     ]);
     records(samples);
 }
@@ -66,7 +66,7 @@ fn records(samples: &mut Samples) {
     };
     let approval = Approval {
         id: id("acme:A"),
-        act: GuardedAct::LiftRule,
+        act: GuardedAction::LiftRule,
         reason: "why".into(),
         requested_by: "one".into(),
         requested_at: 5,

@@ -10,16 +10,16 @@ use crate::support::make::{self, app, doc, hash};
 pub(super) fn add(samples: &mut Samples) {
     use HaltCause::{Behind, Failing, Gone, LettersFull, Paused};
     let halt = Halt { cause: Behind, since: 1_700_000_000_000 };
-    let trouble = Trouble { since: 1, status: Some(503), reason: "later".into(), next_try_at: 300 };
+    let trouble = DeliveryFailure { since: 1, status: Some(503), reason: "later".into(), next_try_at: 300 };
     let staged =
-        StagedLetter { app_id: app("alpha"), document: doc("notes:1"), id: hash("row"), parts: 2 };
+        StagedDeadLetter { app_id: app("alpha"), document: doc("notes:1"), id: hash("row"), parts: 2 };
     let attempts = vec![make::attempt(300)];
     samples.add("full", &halt);
     samples.add("full", &trouble);
     samples.add("full", &staged);
     samples.add("full", &attempts[0]);
     samples.add("full", &SinkHistory { attempts: attempts.clone(), recovered_at: Some(7) });
-    samples.add("staged", &Refused { staged: Some(staged), ..make::refused(3, 1, "no") });
+    samples.add("staged", &RejectedEvent { staged: Some(staged), ..make::refused(3, 1, "no") });
     samples.add("halted", &Sink { attempts_max: Some(3), halt: Some(halt), ..sink() });
     samples.add("attempts", &CreateSink { attempts_max: Some(3), ..make::new_sink("acme", "S2") });
     samples
@@ -60,9 +60,9 @@ pub(super) fn add(samples: &mut Samples) {
     );
     samples.add_variants(&[Paused, Behind, LettersFull, Gone, Failing]);
     samples.add_variants(&[
-        SinkNews::Tried { attempts, trouble },
-        SinkNews::CatchesUp(300),
-        SinkNews::Halted(Gone),
+        SinkUpdate::Tried { attempts, trouble },
+        SinkUpdate::CatchesUp(300),
+        SinkUpdate::Halted(Gone),
     ]);
     samples.add_variants(&[SeekTarget::Start(SinkStart::Now), SeekTarget::Sequence(300)]);
     samples.add_variants(&[SinkStart::Snapshot]);

@@ -48,7 +48,7 @@ fn certificate() -> Certificate {
         issued_at: 5,
         expires_at: 6,
         issuer: key(0xff),
-        grounds: Grounds::Token(token_id("T1")),
+        grounds: AdmissionBasis::Token(token_id("T1")),
         issued_by: "admin".into(),
         encoded: vec![1, 2, 3],
         revoked_at: Some(7),
@@ -101,11 +101,11 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("full", &request());
     samples.add_variants(&[Tier::Enterprise, Tier::Regional, Tier::Tactical, Tier::Edge]);
     samples.add_variants(&[
-        Grounds::Open,
-        Grounds::Token(token_id("T1")),
-        Grounds::Request,
-        Grounds::Operator,
-        Grounds::Delegate(key(2)),
+        AdmissionBasis::Open,
+        AdmissionBasis::Token(token_id("T1")),
+        AdmissionBasis::Request,
+        AdmissionBasis::Operator,
+        AdmissionBasis::Delegate(key(2)),
     ]);
     samples.add(
         "full",
@@ -187,7 +187,7 @@ fn add_rules(samples: &mut Samples) {
         RuleChange::Replace(terms),
         RuleChange::Delete,
     ]);
-    samples.add_variants(&[Grounds::Provider(voucher.clone())]);
+    samples.add_variants(&[AdmissionBasis::Provider(voucher.clone())]);
     samples.add_variants(&[Entitlement::Provider {
         voucher,
         proof_ends_at: 1_800_000_000_000,

@@ -10,7 +10,7 @@ mod delivery;
 mod divergence;
 mod enrollment;
 mod evidence;
-mod letters;
+mod dead_letters;
 mod peat_node;
 mod rejections;
 mod samples;
@@ -24,7 +24,7 @@ use peat_gateway_state::command::*;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
 use peat_gateway_state::record::*;
-use peat_gateway_state::{Command, Envelope, Outcome, Refusal, RefusalKind, codec, outcome::code};
+use peat_gateway_state::{Command, Envelope, Outcome, Rejection, RejectionKind, codec, outcome::code};
 
 pub(crate) use self::enrollment::commands as enrollment_commands;
 use self::samples::{Samples, variant_name};
@@ -110,8 +110,8 @@ pub(crate) fn change() -> NewEvent {
     make::change("c2", &["c1"])
 }
 
-fn rejection() -> Refusal {
-    Refusal::new(RefusalKind::Conflict, code::ALREADY_EXISTS, "it exists already")
+fn rejection() -> Rejection {
+    Rejection::new(RejectionKind::Conflict, code::ALREADY_EXISTS, "it exists already")
 }
 
 fn samples() -> Samples {
@@ -124,7 +124,7 @@ fn samples() -> Samples {
     records(&mut samples);
     enrollment::add(&mut samples);
     callers::add(&mut samples);
-    letters::add(&mut samples);
+    dead_letters::add(&mut samples);
     delivery::add(&mut samples);
     evidence::add(&mut samples);
     sealing::add(&mut samples);
@@ -140,7 +140,7 @@ fn samples() -> Samples {
         Outcome::Refused(rejection()),
     ]);
     samples.add("full", &rejection());
-    use RefusalKind as Kind;
+    use RejectionKind as Kind;
     samples.add_variants(&[
         Kind::Invalid,
         Kind::NotFound,

@@ -5,9 +5,9 @@ use std::fs;
 use peat_gateway_state::ids::{
     Hash32, MeshNodeId, NameError, NodeId, NodeIdError, PublicKey, ScopedId,
 };
-use peat_gateway_state::record::{EnrollmentPolicy, GrantError, GuardedAct, Role};
-use peat_gateway_state::rejection::{Message, RecordKind, Rejection};
-use peat_gateway_state::{Refusal, codec};
+use peat_gateway_state::record::{EnrollmentPolicy, GrantError, GuardedAction, Role};
+use peat_gateway_state::rejection::{Message, RecordKind, StoredRejection};
+use peat_gateway_state::{Rejection, codec};
 
 use super::{Samples, crate_root, variant_name};
 use crate::support::make::{app, doc, org, sink_id};
@@ -35,7 +35,7 @@ pub(super) fn add(samples: &mut Samples) {
         RecordKind::Approval,
         RecordKind::AdmissionRule,
     ]);
-    let rejection = Rejection::from(Message::OrganizationExists { org: org("acme") });
+    let rejection = StoredRejection::from(Message::OrganizationExists { org: org("acme") });
     samples.add("message", &rejection);
     samples.add("legacy", &rejection.for_version(7));
 }
@@ -52,8 +52,8 @@ fn version_7_stores_the_released_texts() {
     let mut lines = Vec::new();
     for message in messages() {
         let name = variant_name(&message);
-        let stored = codec::encode(&Rejection::from(message).for_version(7));
-        let released: Refusal = codec::decode_exact(&stored).unwrap();
+        let stored = codec::encode(&StoredRejection::from(message).for_version(7));
+        let released: Rejection = codec::decode_exact(&stored).unwrap();
         if !released.detail.is_empty() {
             assert_eq!(stored, codec::encode(&released), "{name}");
             lines
@@ -68,11 +68,11 @@ fn version_7_stores_the_released_texts() {
 #[test]
 fn version_8_stores_no_text_and_renders_one_for_every_message() {
     for message in messages() {
-        let rejection = Rejection::from(message).for_version(8);
-        let stored: Refusal = codec::decode_exact(&codec::encode(&rejection)).unwrap();
+        let rejection = StoredRejection::from(message).for_version(8);
+        let stored: Rejection = codec::decode_exact(&codec::encode(&rejection)).unwrap();
         let rendered = rejection.render();
         assert!(!rendered.detail.is_empty() && !rendered.detail.ends_with('.'), "{rendered:?}");
-        assert_eq!(stored, Refusal { detail: String::new(), ..rendered });
+        assert_eq!(stored, Rejection { detail: String::new(), ..rendered });
     }
 }
 
@@ -177,7 +177,7 @@ fn messages() -> Vec<Message> {
         ProviderSecretChanged,
         EnabledProviderNotFound { id: login() },
         CredentialUsed,
-        ApprovalRequired { org: org("acme"), action: GuardedAct::LiftRule },
+        ApprovalRequired { org: org("acme"), action: GuardedAction::LiftRule },
         ApprovalReasonLength,
         OpenApprovalNotFound { id: "x".into() },
         SelfApproval,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use peat_gateway_state::command::SinkNews;
+use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::ids::{AppId, Hash32, OrgId};
 use peat_gateway_state::query::{self, AuditVerdict};
 use peat_gateway_state::record::*;
@@ -109,7 +109,7 @@ fn counters(rows: &Rows, id: &OrgId) -> OrganizationCounters {
     query::counters(rows, id).expect("rows in memory are read")
 }
 
-fn journal(rows: &Rows, id: &OrgId) -> Vec<query::JournalledEvent> {
+fn journal(rows: &Rows, id: &OrgId) -> Vec<query::JournaledEvent> {
     query::journal_events(rows, id, 0, usize::MAX, usize::MAX).expect("rows in memory are read")
 }
 
@@ -140,7 +140,7 @@ fn audit_has_its_entries(before: &Rows, envelope: &Envelope, applied: &Applied, 
         Command::RecordRefusals(c) if !refused => c.refusals.len(),
         Command::RecordAccesses(_) | Command::SignAudit(_) => usize::from(!refused),
         Command::ClaimEpoch(_) | Command::RecordMembership(_) => usize::from(!refused),
-        Command::ReportSink(c) => usize::from(!refused && matches!(c.news, SinkNews::Halted(_))),
+        Command::ReportSink(c) => usize::from(!refused && matches!(c.news, SinkUpdate::Halted(_))),
         Command::RewrapSecrets(_) => usize::from(sealing::finished(before, &cluster.rows)),
         Command::RaiseVersion(c) => {
             let settings = query::settings(before).expect("rows in memory are read");

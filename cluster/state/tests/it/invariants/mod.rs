@@ -7,7 +7,7 @@ mod steps;
 
 use std::collections::BTreeSet;
 
-use peat_gateway_state::outcome::RefusalKind;
+use peat_gateway_state::outcome::RejectionKind;
 use peat_gateway_state::space::Space;
 use peat_gateway_state::{Outcome, VERSION};
 use proptest::prelude::*;
@@ -61,7 +61,7 @@ proptest! {
             checks.after(before, envelope, applied, cluster);
             if let Outcome::Refused(rejection) = &applied.outcome {
                 let keeps_parts =
-                    matches!(rejection.kind, RefusalKind::Fenced | RefusalKind::Unavailable);
+                    matches!(rejection.kind, RejectionKind::Fenced | RejectionKind::Unavailable);
                 if keeps_parts {
                     assert_eq!(before.without(&TRACE), cluster.rows.without(&TRACE));
                 } else {
@@ -70,7 +70,7 @@ proptest! {
                     let parts = before.of(Space::ChangePart);
                     assert!(cluster.rows.of(Space::ChangePart).iter().all(|part| parts.contains(part)));
                 }
-                if rejection.kind == RefusalKind::Fenced {
+                if rejection.kind == RejectionKind::Fenced {
                     let audit = |rows: &Rows| rows.of(Space::Audit).len();
                     assert_eq!(audit(before), audit(&cluster.rows));
                 }

@@ -210,7 +210,7 @@ impl Step {
                 let version = FIRST_VERSION + number as u16 % versions;
                 Command::RaiseVersion(RaiseVersion { fence, version })
             }
-            Action::Rejections => make::refusals(&[Some(org_id), None]),
+            Action::Rejections => make::rejections(&[Some(org_id), None]),
             Action::Initialize => Command::InitializeCluster(InitializeCluster {
                 term: cluster.term,
                 settings: make::settings(),
@@ -288,9 +288,9 @@ impl Step {
                 let stored =
                     query::sink(&cluster.rows, &org_id, &sink_id).expect("rows in memory are read");
                 let news = match number % 3 {
-                    0 => SinkNews::Tried { attempts: vec![make::attempt(number)], trouble: None },
-                    1 => SinkNews::CatchesUp(number),
-                    _ => SinkNews::Halted(HaltCause::LettersFull),
+                    0 => SinkUpdate::Tried { attempts: vec![make::attempt(number)], trouble: None },
+                    1 => SinkUpdate::CatchesUp(number),
+                    _ => SinkUpdate::Halted(HaltCause::LettersFull),
                 };
                 Command::ReportSink(ReportSink {
                     fence,
@@ -303,26 +303,26 @@ impl Step {
             Action::Letters => {
                 let next = self.position(cluster) + 1;
                 let (org_id, sink_id) = (org(org_id), sink_id(sink));
-                let choice = LetterChoice { from: Some(0), ..LetterChoice::default() };
+                let choice = DeadLetterSelector { from: Some(0), ..DeadLetterSelector::default() };
                 let reason = "over".to_owned();
                 let report = match number % 6 {
                     0 => {
-                        return Command::RedriveLetters(RedriveLetters { org_id, sink_id, choice });
+                        return Command::RedriveLetters(RedriveDeadLetters { org_id, sink_id, choice });
                     }
                     1 => {
-                        let discard = DiscardLetters { org_id, sink_id, choice, reason };
+                        let discard = DiscardDeadLetters { org_id, sink_id, choice, reason };
                         return Command::DiscardLetters(discard);
                     }
-                    2 => LetterReport { delivered: vec![next - 1, 1], ..LetterReport::default() },
-                    tries => LetterReport {
+                    2 => DeadLetterReport { delivered: vec![next - 1, 1], ..DeadLetterReport::default() },
+                    tries => DeadLetterReport {
                         set_aside: [next + number % 2, next + 2]
                             .map(|sequence| make::refused(sequence, tries as u32 - 3, "no"))
                             .into(),
                         refused: vec![make::refused(1, 1, "again")],
-                        ..LetterReport::default()
+                        ..DeadLetterReport::default()
                     },
                 };
-                Command::SettleLetters(SettleLetters { fence, org_id, sink_id, report })
+                Command::SettleLetters(SettleDeadLetters { fence, org_id, sink_id, report })
             }
             Action::Peers => {
                 let dialect = (number % 3 == 0).then_some(PeerDialect::Keyless);

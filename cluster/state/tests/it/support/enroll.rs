@@ -162,7 +162,7 @@ pub(crate) fn rule_terms() -> RuleTerms {
         idp_id: Some("sso".into()),
         priority: 100,
         condition: r#"{"claim":"groups","equals":"pilots"}"#.into(),
-        allows: Some(Allowance {
+        allows: Some(RuleGrant {
             tier: Tier::Tactical,
             permissions: permission::RELAY,
             certificate_validity_ms: Some(60_000),
@@ -180,8 +180,8 @@ pub(crate) fn change_rule(id: &str, change: RuleChange) -> Command {
 }
 
 /// Attests that the rule `R1` admitted a credential from the provider `sso`.
-pub(crate) fn voucher(proof: &str) -> Box<Voucher> {
-    Box::new(Voucher {
+pub(crate) fn voucher(proof: &str) -> Box<Attestation> {
+    Box::new(Attestation {
         idp_id: "sso".into(),
         name: "ann@example.com".into(),
         method: "oidc".into(),

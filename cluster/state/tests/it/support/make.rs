@@ -182,15 +182,15 @@ pub(crate) fn delete_sink(org_id: &str, id: &str) -> Command {
     })
 }
 
-pub(crate) fn refusals(org_ids: &[Option<&str>]) -> Command {
-    let refusals = org_ids.iter().map(|id| RefusalRecord {
+pub(crate) fn rejections(org_ids: &[Option<&str>]) -> Command {
+    let refusals = org_ids.iter().map(|id| RejectionRecord {
         org_id: id.map(org),
         actor: actor("nobody"),
         target: "GET /orgs".into(),
         code: "unauthenticated".into(),
         count: 5,
     });
-    Command::RecordRefusals(RecordRefusals { refusals: refusals.collect() })
+    Command::RecordRefusals(RecordRejections { refusals: refusals.collect() })
 }
 
 /// Returns a change whose hash and dependencies are derived from names.
@@ -282,23 +282,23 @@ pub(crate) fn commit(fence: Fence, advances: Vec<CursorAdvance>) -> Command {
 }
 
 /// Reports the outcome of rejected events for `acme/S1`.
-pub(crate) fn settle(fence: Fence, report: LetterReport) -> Command {
+pub(crate) fn settle(fence: Fence, report: DeadLetterReport) -> Command {
     let (org_id, sink_id) = (org("acme"), sink_id("S1"));
-    Command::SettleLetters(SettleLetters { fence, org_id, sink_id, report })
+    Command::SettleLetters(SettleDeadLetters { fence, org_id, sink_id, report })
 }
 
 /// An event that was rejected after `attempts` attempts. With 0 attempts, it is only blocked by another.
-pub(crate) fn refused(sequence: u64, attempts: u32, answer: &str) -> Refused {
-    Refused { sequence, attempts, answer: answer.into(), staged: None, answer_headers: None }
+pub(crate) fn refused(sequence: u64, attempts: u32, answer: &str) -> RejectedEvent {
+    RejectedEvent { sequence, attempts, answer: answer.into(), staged: None, answer_headers: None }
 }
 
-pub(crate) fn redrive(choice: LetterChoice) -> Command {
-    Command::RedriveLetters(RedriveLetters { org_id: org("acme"), sink_id: sink_id("S1"), choice })
+pub(crate) fn redrive(choice: DeadLetterSelector) -> Command {
+    Command::RedriveLetters(RedriveDeadLetters { org_id: org("acme"), sink_id: sink_id("S1"), choice })
 }
 
-pub(crate) fn discard(choice: LetterChoice, reason: &str) -> Command {
+pub(crate) fn discard(choice: DeadLetterSelector, reason: &str) -> Command {
     let (org_id, sink_id) = (org("acme"), sink_id("S1"));
-    Command::DiscardLetters(DiscardLetters { org_id, sink_id, choice, reason: reason.into() })
+    Command::DiscardLetters(DiscardDeadLetters { org_id, sink_id, choice, reason: reason.into() })
 }
 
 pub(crate) fn trim(fence: Fence, org_id: &str, through: u64) -> Command {
@@ -318,7 +318,7 @@ pub(crate) fn peer(number: u32, last_seen: u64) -> Peer {
 }
 
 pub(crate) fn remember(fence: Fence, org_id: &str, app_id: &str, peers: Vec<Peer>) -> Command {
-    Command::RememberPeers(RememberPeers { fence, org_id: org(org_id), app_id: app(app_id), peers })
+    Command::RememberPeers(RecordPeers { fence, org_id: org(org_id), app_id: app(app_id), peers })
 }
 
 pub(crate) fn member_record(node: u64) -> MemberRecord {
@@ -380,7 +380,7 @@ pub(crate) fn seek(to: SeekTarget) -> Command {
     })
 }
 
-pub(crate) fn report(fence: Fence, revision: u64, news: SinkNews) -> Command {
+pub(crate) fn report(fence: Fence, revision: u64, news: SinkUpdate) -> Command {
     Command::ReportSink(ReportSink {
         fence,
         org_id: org("acme"),

@@ -16,7 +16,7 @@ impl Kind for FileSink {
         if self.rotate_bytes.or(self.rotate_ms).is_some() { DELIVERY_FROM } else { FIRST_VERSION }
     }
 
-    fn tidy(&mut self, _: &mut Option<SinkCredentials>) {
+    fn normalize(&mut self, _: &mut Option<SinkCredentials>) {
         self.name = trim(&self.name).to_owned();
     }
 
@@ -31,7 +31,7 @@ impl Kind for FileSink {
         &[]
     }
 
-    fn takes_certificates(&self) -> bool {
+    fn accepts_certificates(&self) -> bool {
         false
     }
 

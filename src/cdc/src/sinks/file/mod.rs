@@ -63,7 +63,7 @@ impl FileDestination {
 }
 
 impl Destination for FileDestination {
-    fn shape(&self) -> DeliveryLimits {
+    fn limits(&self) -> DeliveryLimits {
         DeliveryLimits {
             lanes: 1,
             attempts_max: 1,

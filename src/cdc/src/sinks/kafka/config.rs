@@ -29,11 +29,11 @@ impl Kind for KafkaSink {
         DELIVERY_FROM
     }
 
-    fn tidy(&mut self, credentials: &mut Option<SinkCredentials>) {
+    fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
         self.topic = trim(&self.topic).to_owned();
         self.brokers = listed(&self.brokers).join(",");
         // Persist the TLS requirement, so that later credentials without certificates aren't sent in plaintext.
-        self.tls |= credentials.as_ref().is_some_and(SinkCredentials::have_certificates);
+        self.tls |= credentials.as_ref().is_some_and(SinkCredentials::has_certificates);
     }
 
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
@@ -56,7 +56,7 @@ impl Kind for KafkaSink {
         &["user", "password"]
     }
 
-    fn takes_certificates(&self) -> bool {
+    fn accepts_certificates(&self) -> bool {
         self.tls
     }
 

@@ -81,7 +81,7 @@ impl NatsDestination {
 }
 
 impl Destination for NatsDestination {
-    fn shape(&self) -> DeliveryLimits {
+    fn limits(&self) -> DeliveryLimits {
         DeliveryLimits {
             lanes: LANES,
             attempts_max: LANES,

@@ -16,7 +16,7 @@ impl Kind for NatsSink {
         if self.cloudevents { DELIVERY_FROM } else { FIRST_VERSION }
     }
 
-    fn tidy(&mut self, _: &mut Option<SinkCredentials>) {
+    fn normalize(&mut self, _: &mut Option<SinkCredentials>) {
         self.url = trim(&self.url).to_owned();
     }
 
@@ -46,7 +46,7 @@ impl Kind for NatsSink {
         &["user", "password", "token", "creds"]
     }
 
-    fn takes_certificates(&self) -> bool {
+    fn accepts_certificates(&self) -> bool {
         true
     }
 

@@ -46,11 +46,11 @@ impl Kind for PostgresSink {
         DELIVERY_FROM
     }
 
-    fn tidy(&mut self, credentials: &mut Option<SinkCredentials>) {
+    fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
         self.url = server_url::without_password(&self.url, credentials);
         // Persist the TLS requirement, so that later credentials without certificates aren't sent in plaintext.
         if !self.url.contains('?')
-            && credentials.as_ref().is_some_and(SinkCredentials::have_certificates)
+            && credentials.as_ref().is_some_and(SinkCredentials::has_certificates)
         {
             self.url.push_str("?sslmode=verify-full");
         }
@@ -78,7 +78,7 @@ impl Kind for PostgresSink {
         &["user", "password"]
     }
 
-    fn takes_certificates(&self) -> bool {
+    fn accepts_certificates(&self) -> bool {
         matches!(address(self), Ok((_, true)))
     }
 
@@ -87,7 +87,7 @@ impl Kind for PostgresSink {
     }
 
     fn servers(&self) -> BTreeSet<String> {
-        [format!("{} {}", server_url::origin(&self.url), self.takes_certificates())].into()
+        [format!("{} {}", server_url::origin(&self.url), self.accepts_certificates())].into()
     }
 
     fn request(&self) -> String {

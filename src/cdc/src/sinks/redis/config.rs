@@ -22,7 +22,7 @@ impl Kind for RedisSink {
         DELIVERY_FROM
     }
 
-    fn tidy(&mut self, credentials: &mut Option<SinkCredentials>) {
+    fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
         self.stream = trim(&self.stream).to_owned();
         let urls = self.url.split(',').map(|url| server_url::without_password(url, credentials));
         self.url = urls.collect::<Vec<_>>().join(",");
@@ -58,7 +58,7 @@ impl Kind for RedisSink {
         &["user", "password"]
     }
 
-    fn takes_certificates(&self) -> bool {
+    fn accepts_certificates(&self) -> bool {
         urls(self).is_ok_and(|urls| urls.iter().all(|url| url.scheme() == "rediss"))
     }
 

@@ -139,7 +139,7 @@ impl WebhookDestination {
 }
 
 impl Destination for WebhookDestination {
-    fn shape(&self) -> DeliveryLimits {
+    fn limits(&self) -> DeliveryLimits {
         let WebhookSink { batch_max, requests_max, .. } = self.settings;
         let attempts_max =
             requests_max.unwrap_or_else(|| batch_max.map_or(REQUESTS, |_| BATCH_REQUESTS)) as usize;
@@ -185,7 +185,7 @@ async fn classify_response(
         _ => FailureClass::Rejected,
     };
     let hint = if status.is_redirection() { " (redirects are not followed)" } else { "" };
-    let text = credentials.hidden_in(&String::from_utf8_lossy(&body));
+    let text = credentials.redact(&String::from_utf8_lossy(&body));
     let excerpt: String = text.chars().take(EXCERPT_CHARACTERS).collect();
     let reason = format!("the endpoint returned {status}{hint}: {excerpt:?}");
     let headers = Some(response_headers::sanitize(response.headers(), credentials));

@@ -23,7 +23,7 @@ impl Kind for WebhookSink {
         if has_options { DELIVERY_FROM } else { FIRST_VERSION }
     }
 
-    fn tidy(&mut self, _: &mut Option<SinkCredentials>) {
+    fn normalize(&mut self, _: &mut Option<SinkCredentials>) {
         self.url = trim(&self.url).to_owned();
     }
 
@@ -55,7 +55,7 @@ impl Kind for WebhookSink {
         &["signing_secret", "bearer_token", "headers"]
     }
 
-    fn takes_certificates(&self) -> bool {
+    fn accepts_certificates(&self) -> bool {
         server_url::parse(&self.url, &["https"]).is_ok()
     }
 

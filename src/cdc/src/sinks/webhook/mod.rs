@@ -28,4 +28,4 @@ mod signature;
 mod tests;
 
 pub(crate) use config::WebhookSink;
-pub use signature::fresh_signing_secret;
+pub use signature::generate_signing_secret;

@@ -3,7 +3,7 @@
 //! Dead letters are stored unencrypted, and an endpoint may put a secret in any header. Values are therefore
 //! kept only for headers that are known to be safe.
 
-use peat_gateway_state::record::AnswerHeader;
+use peat_gateway_state::record::ResponseHeader;
 use reqwest::header::HeaderMap;
 
 use crate::sinks::credentials::SinkCredentials;
@@ -38,19 +38,19 @@ const SAFE_SUFFIXES: &[&str] = &[
 ];
 
 /// Returns the headers to keep. Headers with values come first, so that truncation drops them last.
-pub(super) fn sanitize(headers: &HeaderMap, credentials: &SinkCredentials) -> Vec<AnswerHeader> {
+pub(super) fn sanitize(headers: &HeaderMap, credentials: &SinkCredentials) -> Vec<ResponseHeader> {
     let mut sanitized: Vec<_> = headers
         .iter()
         .map(|(name, value)| {
             let visible = value.to_str().ok().filter(|_| is_safe(name.as_str()));
-            AnswerHeader {
+            ResponseHeader {
                 name: name.to_string(),
-                value: visible.map(|text| credentials.hidden_in(text)),
+                value: visible.map(|text| credentials.redact(text)),
             }
         })
         .collect();
     sanitized.sort_by_key(|header| header.value.is_none());
-    AnswerHeader::bounded(sanitized)
+    ResponseHeader::bounded(sanitized)
 }
 
 fn is_safe(name: &str) -> bool {
@@ -75,7 +75,7 @@ mod tests {
         ] {
             let headers = HeaderMap::from_iter([(name.parse().unwrap(), value.parse().unwrap())]);
             let expected =
-                AnswerHeader { name: name.to_owned(), value: visible.map(str::to_owned) };
+                ResponseHeader { name: name.to_owned(), value: visible.map(str::to_owned) };
             assert_eq!(sanitize(&headers, &credentials), [expected]);
         }
     }

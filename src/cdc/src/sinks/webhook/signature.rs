@@ -20,7 +20,7 @@ const GENERATED_KEY_BYTES: usize = 32;
 ///
 /// # Errors
 /// The operating system's random number generator failed.
-pub fn fresh_signing_secret() -> Result<SecretText, getrandom::Error> {
+pub fn generate_signing_secret() -> Result<SecretText, getrandom::Error> {
     let mut bytes = Zeroizing::new([0; GENERATED_KEY_BYTES]);
     getrandom::fill(bytes.as_mut_slice())?;
     let encoded = Zeroizing::new(STANDARD.encode(bytes.as_slice()));

@@ -34,7 +34,7 @@ async fn strict_formation_requires_an_operator_decision_and_the_device_polls_for
     let approved =
         service.enrollment_requests.approve(&call(), "acme", "alpha", &one, relay.clone()).await;
     let approved = approved.unwrap().value;
-    assert_eq!(approved.grounds, Grounds::Request);
+    assert_eq!(approved.grounds, AdmissionBasis::Request);
     let got = enrolled(service.enrollment.enroll(applicant(1, "a", None)).await.unwrap().value);
     assert_eq!(got.certificate, approved);
     accepted_by_the_mesh(&got);

@@ -6,20 +6,20 @@
 //!              `apply`: provider enabled, rules unchanged, credential unused ◄── certificate ◄─┘
 //! ```
 
-pub use peat_gateway_api_types::statements::vouching_statement;
+pub use peat_gateway_api_types::statements::attestation_statement;
 use peat_gateway_identity::oidc::Token;
-use peat_gateway_identity::{DeviceCode, Polled, certificate};
+use peat_gateway_identity::{DeviceCode, PollResult, certificate};
 use peat_gateway_state::command::Entitlement;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Allowance, EnrollmentPolicy, Formation, Voucher};
+use peat_gateway_state::record::{RuleGrant, EnrollmentPolicy, Formation, Attestation};
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 
 use super::rule_set::RuleInput;
-use super::{Applicant, Enrollment, Evidence, FormationRef, Vouching, tokens};
-use crate::providers::{DeviceProviders, Proof, Vouched};
+use super::{Applicant, Enrollment, Evidence, FormationRef, ProviderCredentials, tokens};
+use crate::providers::{DeviceProviders, Proof, VerifiedIdentity};
 use crate::{Error, Kind, Reply, Snapshot};
 
 /// Returns whether an applicant presents a credential that only an identity provider could have issued.
@@ -35,7 +35,7 @@ pub(super) fn evidence(
     formation: &Formation,
     applicant: &Applicant,
 ) -> Result<Option<Evidence>, Error> {
-    let Vouching { shown, incidental, .. } = &applicant.vouching;
+    let ProviderCredentials { shown, incidental, .. } = &applicant.vouching;
     let possible =
         match (formation.enrollment_policy, applicant.token.as_ref().map(|token| token.trim())) {
             (EnrollmentPolicy::Strict, _) => None,
@@ -89,7 +89,7 @@ impl Enrollment {
         applicant: &Applicant,
         evidence: Evidence,
         min_index: u64,
-    ) -> Result<Polled<Vouched>, Error> {
+    ) -> Result<PollResult<VerifiedIdentity>, Error> {
         let Applicant { org, app, key, node_id, vouching, .. } = applicant;
         let among =
             DeviceProviders { org: &scope.org, idp_id: vouching.idp_id.as_deref(), min_index };
@@ -101,11 +101,11 @@ impl Enrollment {
             Evidence::Assertion(assertion) => Proof::Assertion(assertion),
             Evidence::Handshake(chain) => Proof::Certificate(chain),
             Evidence::Certificate(chain, signature) => {
-                let statement = vouching_statement(org, app, key, node_id);
+                let statement = attestation_statement(org, app, key, node_id);
                 self.cpu_pool.run(move |_| verify_possession(chain, &statement, &signature)).await?
             }
         };
-        self.providers.verify(among, &proof).await.map(Polled::Done)
+        self.providers.verify(among, &proof).await.map(PollResult::Done)
     }
 
     /// Returns whether an applicant presents a credential with a valid provider signature. Credentials that only
@@ -131,9 +131,9 @@ impl Enrollment {
         &self,
         scope: &FormationRef,
         formation: &Formation,
-        verified: Vouched,
-    ) -> Result<(Allowance, Entitlement), Error> {
-        let Vouched { provider, method, identity, .. } = verified;
+        verified: VerifiedIdentity,
+    ) -> Result<(RuleGrant, Entitlement), Error> {
+        let VerifiedIdentity { provider, method, identity, .. } = verified;
         let rule_set = self.rule_sets.of(&self.store.read_local().await?, &scope.org)?;
         let input =
             RuleInput { app: &scope.app, idp_id: Some(&provider.id), claims: &identity.claims };
@@ -156,7 +156,7 @@ impl Enrollment {
                 .into(),
             _ => identity.proof_hash,
         });
-        let voucher = Box::new(Voucher {
+        let voucher = Box::new(Attestation {
             idp_id: provider.id,
             name: identity.name,
             method: method.to_owned(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use iroh::endpoint::{Connection, Incoming};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use super::{Event, ReleasedPeer, greeting};
+use super::{Event, ReleasedPeer, authentication};
 use crate::clock::now_ms;
 use crate::dialect::Dialect;
 use crate::endpoint::{
@@ -15,7 +15,7 @@ use crate::endpoint::{
 use crate::formation_key::FormationKey;
 use crate::handshake::{HANDSHAKE_STEP_TIMEOUT, HandshakeError};
 use crate::node::NodeConfig;
-use crate::node::habits::PeatMesh;
+use crate::node::profile::PeatMesh;
 
 /// Delay before redialing a peer.
 const REDIAL_DELAY: Duration = Duration::from_secs(1);
@@ -90,7 +90,7 @@ impl Library {
             connection.close(CLOSE_CERTIFICATE_REQUIRED.into(), b"certificate required");
             return None;
         }
-        if let Err(error) = greeting::accept(&connection, &self.key, self.profile.dialect).await {
+        if let Err(error) = authentication::accept(&connection, &self.key, self.profile.dialect).await {
             tracing::debug!(%error, "failed to accept peer");
             connection.close(CLOSE_AUTH_FAILED.into(), b"formation auth failed");
             return None;

@@ -1,7 +1,7 @@
 //! Samples of the stored types for dead letters.
 
 use peat_gateway_state::Outcome;
-use peat_gateway_state::command::Refused;
+use peat_gateway_state::command::RejectedEvent;
 use peat_gateway_state::record::AuditAction as Action;
 use peat_gateway_state::record::*;
 
@@ -10,7 +10,7 @@ use crate::support::make::{app, doc, hash, refused};
 
 /// Adds the samples of dead letters and their commands.
 pub(super) fn add(samples: &mut Samples) {
-    let count = LetterCount { letters: 3, bytes: 70_000 };
+    let count = DeadLetterCount { letters: 3, bytes: 70_000 };
     samples.add(
         "letters",
         &Cursor { letters: Some(count), missed: Some((5, 300)), ..Cursor::default() },
@@ -18,13 +18,13 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("full", &count);
     samples.add("order", &Sink { order: Some(DeliveryOrder::Relaxed), ..sink() });
     samples.add_variants(&[DeliveryOrder::Strict, DeliveryOrder::Relaxed]);
-    samples.add_variants(&[LetterState::Refused, LetterState::Due]);
+    samples.add_variants(&[DeadLetterState::Refused, DeadLetterState::Due]);
     let letter = DeadLetter {
         sequence: 300,
         app_id: app("alpha"),
         document: doc("notes:1"),
         event_id: hash("event"),
-        state: LetterState::Refused,
+        state: DeadLetterState::Refused,
         attempts: 2,
         answer: "400: no such unit".into(),
         set_aside_at: 1_700_000_000_000,
@@ -33,12 +33,12 @@ pub(super) fn add(samples: &mut Samples) {
         answer_headers: None,
     };
     samples.add("full", &letter);
-    let header = AnswerHeader { name: "server".into(), value: Some("nginx".into()) };
+    let header = ResponseHeader { name: "server".into(), value: Some("nginx".into()) };
     samples.add("full", &header);
     let answer_headers =
-        Some(vec![header, AnswerHeader { name: "set-cookie".into(), value: None }]);
+        Some(vec![header, ResponseHeader { name: "set-cookie".into(), value: None }]);
     samples.add("headers", &DeadLetter { answer_headers: answer_headers.clone(), ..letter });
-    samples.add("headers", &Refused { answer_headers, ..refused(3, 1, "no") });
+    samples.add("headers", &RejectedEvent { answer_headers, ..refused(3, 1, "no") });
     samples.add_variants(&[Action::RedriveLetters, Action::DiscardLetters]);
     samples.add_variants(&[Outcome::Letters(300)]);
 }

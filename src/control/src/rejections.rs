@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use peat_gateway_state::command::{REFUSALS_PER_COMMAND_MAX, RecordRefusals, RefusalRecord};
+use peat_gateway_state::command::{REJECTIONS_PER_COMMAND_MAX, RecordRejections, RejectionRecord};
 use peat_gateway_state::{Actor, Command};
 use tokio_util::sync::CancellationToken;
 
@@ -24,10 +24,10 @@ const COUNTERS_PER_SOURCE_MAX: usize = 16;
 /// The source, target or code under which rejections beyond the limits are aggregated.
 const OTHER: &str = "other";
 
-/// Counters that haven't been written yet. Holds at most [`REFUSALS_PER_COMMAND_MAX`] of them. Rejections from
+/// Counters that haven't been written yet. Holds at most [`REJECTIONS_PER_COMMAND_MAX`] of them. Rejections from
 /// further sources share one counter.
 #[derive(Default)]
-pub struct Refusals(Mutex<BTreeMap<RejectionKey, u32>>);
+pub struct RejectionCounts(Mutex<BTreeMap<RejectionKey, u32>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct RejectionKey {
@@ -37,7 +37,7 @@ struct RejectionKey {
     code: String,
 }
 
-impl Refusals {
+impl RejectionCounts {
     /// Counts one rejection. `target` and `code` come from small fixed sets, except that a target may include an
     /// existing formation.
     pub fn count(&self, source: &str, caller: &Caller, target: String, code: String) {
@@ -55,7 +55,7 @@ impl Refusals {
         {
             key = RejectionKey { target: OTHER.to_owned(), code: OTHER.to_owned(), ..key };
         }
-        if !counts.contains_key(&key) && counts.len() >= REFUSALS_PER_COMMAND_MAX - 1 {
+        if !counts.contains_key(&key) && counts.len() >= REJECTIONS_PER_COMMAND_MAX - 1 {
             key = RejectionKey {
                 source: OTHER.to_owned(),
                 principal: Caller::Anonymous.name().to_owned(),
@@ -68,11 +68,11 @@ impl Refusals {
     }
 
     /// Returns and resets all counts.
-    fn take(&self) -> Vec<RefusalRecord> {
+    fn take(&self) -> Vec<RejectionRecord> {
         let mut counts = self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         std::mem::take(&mut *counts)
             .into_iter()
-            .map(|(key, count)| RefusalRecord {
+            .map(|(key, count)| RejectionRecord {
                 // Rejections go to the cluster's chain, so that a rejected caller can't fill an
                 // organization's chain.
                 org_id: None,
@@ -108,7 +108,7 @@ pub struct FailedRequest<'a> {
 #[derive(Clone)]
 pub struct RejectionLog {
     store: Store,
-    counts: Arc<Refusals>,
+    counts: Arc<RejectionCounts>,
 }
 
 impl RejectionLog {
@@ -149,7 +149,7 @@ impl RejectionLog {
     }
 
     /// Returns the counters for rejected requests that have no audit entry of their own.
-    pub fn counts(&self) -> &Refusals {
+    pub fn counts(&self) -> &RejectionCounts {
         &self.counts
     }
 
@@ -157,8 +157,8 @@ impl RejectionLog {
     ///
     /// # Errors
     /// The errors common to all writes.
-    pub async fn write(&self, batch: &str, refusals: Vec<RefusalRecord>) -> Result<(), Error> {
-        self.store.propose_once(batch, Command::RecordRefusals(RecordRefusals { refusals })).await
+    pub async fn write(&self, batch: &str, refusals: Vec<RejectionRecord>) -> Result<(), Error> {
+        self.store.propose_once(batch, Command::RecordRefusals(RecordRejections { refusals })).await
     }
 
     /// Flushes rejections to the audit log once a minute, and once more when the node drains.
@@ -207,7 +207,7 @@ impl RejectionLog {
 /// A pending batch of rejections. Its name makes the write idempotent.
 struct Batch {
     name: String,
-    refusals: Vec<RefusalRecord>,
+    refusals: Vec<RejectionRecord>,
 }
 
 #[cfg(test)]
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
     use crate::memory::Memory;
 
-    fn count(refusals: &Refusals, source: &str) {
+    fn count(refusals: &RejectionCounts, source: &str) {
         let target = "GET /orgs".to_owned();
         refusals.count(source, &Caller::Anonymous, target, "unauthenticated".to_owned());
     }
@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn rejections_are_counted_per_source() {
-        let refusals = Refusals::default();
+        let refusals = RejectionCounts::default();
         for source in ["10.0.0.1", "10.0.0.2", "10.0.0.1"] {
             count(&refusals, source);
         }
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn one_source_with_many_distinct_rejections_does_not_crowd_out_others() {
-        let refusals = Refusals::default();
+        let refusals = RejectionCounts::default();
         for number in 0..1000 {
             let target = format!("GET /{number}");
             refusals.count("10.0.0.1", &Caller::Anonymous, target, "forbidden".to_owned());
@@ -278,12 +278,12 @@ mod tests {
 
     #[test]
     fn a_flood_from_many_sources_stays_within_one_command() {
-        let refusals = Refusals::default();
+        let refusals = RejectionCounts::default();
         for source in 0..1000 {
             count(&refusals, &source.to_string());
         }
         let taken = refusals.take();
-        assert_eq!(taken.len(), REFUSALS_PER_COMMAND_MAX);
+        assert_eq!(taken.len(), REJECTIONS_PER_COMMAND_MAX);
         assert_eq!(taken.iter().map(|record| record.count).sum::<u32>(), 1000);
         assert!(taken.iter().any(|record| record.actor.source == OTHER));
     }

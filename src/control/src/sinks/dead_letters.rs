@@ -1,7 +1,7 @@
 //! Lists, redrives and discards dead letters, which are events that a sink's destination rejected.
 
-use peat_gateway_state::command::{DiscardLetters, RedriveLetters};
-use peat_gateway_state::record::{AuditAction, DeadLetter, LetterChoice, LetterState};
+use peat_gateway_state::command::{DiscardDeadLetters, RedriveDeadLetters};
+use peat_gateway_state::record::{AuditAction, DeadLetter, DeadLetterSelector, DeadLetterState};
 use peat_gateway_state::{Command, Outcome, query};
 
 use super::{existing_sink, sink_id};
@@ -13,7 +13,7 @@ use crate::{Call, Error, Page, Reply, org_id, unexpected};
 
 /// A dead letter together with its event.
 #[derive(Clone, Debug, PartialEq)]
-pub struct OpenedLetter {
+pub struct DeadLetterWithEvent {
     /// The dead letter's record, with its state and attempts.
     pub letter: DeadLetter,
     /// The event that a redrive would deliver.
@@ -40,7 +40,7 @@ impl DeadLetters {
         &self,
         call: &Call,
         (org, sink): (&str, &str),
-        choice: &LetterChoice,
+        choice: &DeadLetterSelector,
         after: Option<u64>,
         limit: usize,
     ) -> Result<Reply<Page<DeadLetter>>, Error> {
@@ -49,7 +49,7 @@ impl DeadLetters {
         let snapshot = self.store.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
         // Reading all dead letters is safe, because their number per sink is bounded.
-        let mut letters = query::letters(snapshot.reader(), &org, &sink, after, usize::MAX)?;
+        let mut letters = query::dead_letters(snapshot.reader(), &org, &sink, after, usize::MAX)?;
         letters.retain(|letter| choice.matches(letter));
         Ok(Reply { value: Page::cut(letters, limit), index: snapshot.index() })
     }
@@ -63,15 +63,15 @@ impl DeadLetters {
         call: &Call,
         (org, sink): (&str, &str),
         sequence: u64,
-    ) -> Result<Reply<OpenedLetter>, Error> {
+    ) -> Result<Reply<DeadLetterWithEvent>, Error> {
         authorize(&call.caller, Operation::ReadSink, Resource::Organization(org))?;
         // A dead letter exposes a document's content, so the caller must also be allowed to read the journal.
         authorize(&call.caller, Operation::ReadJournal, Resource::Organization(org))?;
         let (org, sink) = (org_id(org)?, sink_id(sink)?);
         let snapshot = self.store.read(call).await?;
         existing_sink(&snapshot, &org, &sink)?;
-        let letter = query::letter(snapshot.reader(), &org, &sink, sequence)?;
-        let event = query::letter_event(snapshot.reader(), &org, &sink, sequence)?;
+        let letter = query::dead_letter(snapshot.reader(), &org, &sink, sequence)?;
+        let event = query::dead_letter_event(snapshot.reader(), &org, &sink, sequence)?;
         let Some((letter, event)) = letter.zip(event) else {
             return Err(Error::not_found("dead letter", &sequence.to_string()));
         };
@@ -83,7 +83,7 @@ impl DeadLetters {
             AuditAction::ReadLetter,
             target,
         )?;
-        let value = OpenedLetter { letter, event: to_event(&org, event)? };
+        let value = DeadLetterWithEvent { letter, event: to_event(&org, event)? };
         Ok(Reply { value, index: snapshot.index() })
     }
 
@@ -95,17 +95,17 @@ impl DeadLetters {
         &self,
         call: &Call,
         of: (&str, &str),
-        choice: LetterChoice,
+        choice: DeadLetterSelector,
         dry_run: bool,
     ) -> Result<Reply<u64>, Error> {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(of.0))?;
         if dry_run {
             return self
-                .count(call, of, &choice, |letter| letter.state == LetterState::Refused)
+                .count(call, of, &choice, |letter| letter.state == DeadLetterState::Refused)
                 .await;
         }
         let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
-        let command = RedriveLetters { org_id, sink_id, choice };
+        let command = RedriveDeadLetters { org_id, sink_id, choice };
         counted(self.store.propose(call, Command::RedriveLetters(command)).await?)
     }
 
@@ -117,7 +117,7 @@ impl DeadLetters {
         &self,
         call: &Call,
         of: (&str, &str),
-        choice: LetterChoice,
+        choice: DeadLetterSelector,
         reason: String,
         dry_run: bool,
     ) -> Result<Reply<u64>, Error> {
@@ -126,7 +126,7 @@ impl DeadLetters {
             return self.count(call, of, &choice, |_| true).await;
         }
         let (org_id, sink_id) = (org_id(of.0)?, sink_id(of.1)?);
-        let command = DiscardLetters { org_id, sink_id, choice, reason };
+        let command = DiscardDeadLetters { org_id, sink_id, choice, reason };
         counted(self.store.propose(call, Command::DiscardLetters(command)).await?)
     }
 
@@ -134,7 +134,7 @@ impl DeadLetters {
         &self,
         call: &Call,
         of: (&str, &str),
-        choice: &LetterChoice,
+        choice: &DeadLetterSelector,
         is_selected: impl Fn(&DeadLetter) -> bool,
     ) -> Result<Reply<u64>, Error> {
         let found = self.list(call, of, choice, None, usize::MAX).await?;

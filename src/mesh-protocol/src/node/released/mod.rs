@@ -13,7 +13,7 @@ pub(super) mod breaker;
 mod changes;
 mod channel;
 mod device;
-mod greeting;
+mod authentication;
 mod library;
 pub(super) mod peers;
 mod sync;
@@ -27,7 +27,7 @@ use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
 use super::event::Event;
-use super::habits::{PeatMesh, PeatProtocol};
+use super::profile::{PeatMesh, PeatProtocol};
 use super::{NodeConfig, NodeHandle, frame_bytes};
 use crate::batch::SyncBatch;
 use crate::endpoint::MeshEndpoint;

@@ -12,14 +12,14 @@ use super::access::{Caller, Operation, Resource, authorize};
 
 /// The formations that a request covers. Defaults to all that are visible to the caller.
 #[derive(Clone, Debug, Default)]
-pub struct Reach {
+pub struct Scope {
     /// Only formations of this organization.
     pub org: Option<String>,
     /// Only formations with this ID.
     pub app: Option<String>,
 }
 
-impl Reach {
+impl Scope {
     /// Denies a caller that isn't allowed to perform the operation anywhere in this scope.
     ///
     /// # Errors
@@ -58,7 +58,7 @@ impl Reach {
         match &self.org {
             Some(org) => vec![keys::organization_range(&OrgId::from_trusted(org))],
             None if caller.may(Operation::ReadOrganization, Resource::Platform) => {
-                vec![keys::whole_space()]
+                vec![keys::full_range()]
             }
             None => caller.organizations().into_iter().map(keys::organization_range).collect(),
         }
@@ -102,19 +102,19 @@ impl Reach {
 
 /// A pagination cursor for lists that span formations.
 #[derive(Debug)]
-pub struct Bookmark {
+pub struct PageCursor {
     pub(super) org: OrgId,
     pub(super) app: AppId,
     pub(super) id: String,
 }
 
-impl Bookmark {
+impl PageCursor {
     /// Encodes the cursor for a page that ends with this item.
     pub fn write(org: &OrgId, app: &AppId, id: &impl Display) -> String {
         format!("{org}/{app}/{id}")
     }
 
-    /// Parses the output of [`Bookmark::write`]. `None` is the position before the first item.
+    /// Parses the output of [`PageCursor::write`]. `None` is the position before the first item.
     pub fn read(text: Option<&str>) -> Self {
         let mut parts = text.unwrap_or_default().splitn(3, '/');
         let mut next = || parts.next().unwrap_or_default().to_owned();

@@ -19,11 +19,11 @@ use std::time::Duration;
 use iroh::endpoint::QuicTransportConfig;
 
 use super::document::Form;
-use super::published::breaker::FAILURES_MAX;
+use super::released::breaker::FAILURES_MAX;
 use crate::dialect::Dialect;
 
 /// The number of concurrent streams per connection that released library versions accept.
-pub const PUBLISHED_STREAMS_MAX: u32 = 100;
+pub const RELEASED_STREAMS_MAX: u32 = 100;
 /// The connection idle timeout of peat-mesh 0.6.
 const PEAT_MESH_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const PEAT_MESH_KEEP_ALIVE: Duration = Duration::from_secs(5);
@@ -35,7 +35,7 @@ const PEAT_PROTOCOL_CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// A device's behavior profile. The table in the module documentation compares them.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub enum Habits {
+pub enum PeerProfile {
     /// The device keeps reading regardless of how much it has to send, and tolerates every failure.
     #[default]
     Gentle,
@@ -71,7 +71,7 @@ impl Default for PeatMesh {
             pushes: false,
             polls: true,
             failures_max: FAILURES_MAX,
-            streams_max: PUBLISHED_STREAMS_MAX,
+            streams_max: RELEASED_STREAMS_MAX,
             idle_timeout: PEAT_MESH_IDLE_TIMEOUT,
         }
     }
@@ -104,7 +104,7 @@ impl Default for PeatProtocol {
     }
 }
 
-impl Habits {
+impl PeerProfile {
     /// Returns the form in which the device rewrites a document. Gentle devices keep a single change of a
     /// latest-only document, as peat-mesh does since 0.9.0-rc.50.
     pub(super) fn form(self, is_latest_only: bool) -> Form {
@@ -132,7 +132,7 @@ impl Habits {
                 (streams_max, idle_timeout, PEAT_MESH_KEEP_ALIVE.min(idle_timeout / 3))
             }
             Self::PeatProtocol(_) => {
-                (PUBLISHED_STREAMS_MAX, PEAT_PROTOCOL_IDLE_TIMEOUT, PEAT_PROTOCOL_KEEP_ALIVE)
+                (RELEASED_STREAMS_MAX, PEAT_PROTOCOL_IDLE_TIMEOUT, PEAT_PROTOCOL_KEEP_ALIVE)
             }
         };
         // A timeout that QUIC can't represent is treated as no timeout.

@@ -9,12 +9,12 @@ use iroh::endpoint::Connection;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::{ReleasedPeer, changes, greeting};
+use super::{ReleasedPeer, changes, authentication};
 use crate::dialect::Dialect;
 use crate::endpoint::{CLOSE_AUTH_FAILED, LinkError, MeshEndpoint, PeerAddress};
 use crate::formation_key::FormationKey;
 use crate::handshake;
-use crate::node::habits::PeatProtocol;
+use crate::node::profile::PeatProtocol;
 
 /// Minimum and maximum delay between dialing rounds. The minimum applies while new connections succeed.
 const DIAL_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -126,7 +126,7 @@ impl Device {
             if !self.enter(&connection, DialedBy::Peer) {
                 continue;
             }
-            match greeting::accept(&connection, &self.key, Dialect::Named).await {
+            match authentication::accept(&connection, &self.key, Dialect::Named).await {
                 Ok(()) => self.begin(connection),
                 Err(error) => reject(&connection, &error),
             };

@@ -11,7 +11,7 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{CLOSE_AUTH_FAILED, LinkError, MeshEndpoint, PeerAddress};
 use peat_gateway_mesh::identity::endpoint_secret;
 use peat_gateway_mesh::negentropy;
-use peat_gateway_mesh::node::habits::{Habits, PUBLISHED_STREAMS_MAX, PeatMesh};
+use peat_gateway_mesh::node::profile::{PeerProfile, RELEASED_STREAMS_MAX, PeatMesh};
 use peat_gateway_mesh::node::{Change, MeshNode, Pacing};
 use serde_json::json;
 use tokio::sync::watch;
@@ -22,7 +22,7 @@ async fn keyless(change: impl FnOnce(&mut PeatMesh)) -> MeshNode {
     let mut habits = PeatMesh { dialect: Dialect::Keyless, ..PeatMesh::default() };
     change(&mut habits);
     let mut config = config("node-a");
-    config.habits = Habits::PeatMesh(habits);
+    config.habits = PeerProfile::PeatMesh(habits);
     config.pacing = Pacing::Unlimited;
     MeshNode::start(config).await.unwrap()
 }
@@ -33,8 +33,8 @@ fn delete(key: &str) -> Change {
 
 #[tokio::test]
 async fn peat_mesh_devices_sync_with_each_other_and_with_gentle_devices() {
-    let published = Habits::PeatMesh(PeatMesh::default());
-    for habits in [[published; 2], [Habits::Gentle, published], [published, Habits::Gentle]] {
+    let published = PeerProfile::PeatMesh(PeatMesh::default());
+    for habits in [[published; 2], [PeerProfile::Gentle, published], [published, PeerProfile::Gentle]] {
         let (first, second) = pair(|config| {
             config.pacing = Pacing::Unlimited;
             config.habits = habits[usize::from(config.node_name == "node-b")];
@@ -86,14 +86,14 @@ async fn peer_that_reads_no_replies_blocks_after_a_hundred_requests() {
     until(
         "sending",
         async || *requests_sent.borrow() as u32,
-        |sent| *sent >= PUBLISHED_STREAMS_MAX,
+        |sent| *sent >= RELEASED_STREAMS_MAX,
     )
     .await;
     while timeout(Duration::from_secs(2), requests_sent.changed()).await.is_ok() {}
     // The device also opens streams of its own, which use up slots for replies.
-    let sent_max = PUBLISHED_STREAMS_MAX + REPLIES_MAX;
+    let sent_max = RELEASED_STREAMS_MAX + REPLIES_MAX;
     let stopped_at = *requests_sent.borrow() as u32;
-    assert!((PUBLISHED_STREAMS_MAX..=sent_max).contains(&stopped_at), "{stopped_at} requests");
+    assert!((RELEASED_STREAMS_MAX..=sent_max).contains(&stopped_at), "{stopped_at} requests");
     // Reading the replies unblocks the remaining requests.
     let inbox = Inbox::of(&connection);
     let last = format!("docs:{}", REQUESTS - 1);
@@ -255,7 +255,7 @@ async fn unversioned_device_dials_and_sends_nothing() {
     let mut acceptor = member.acceptor(raw::key());
     let mut config = config("node-a");
     let habits = PeatMesh { dialect: Dialect::Unversioned, ..PeatMesh::default() };
-    config.habits = Habits::PeatMesh(habits);
+    config.habits = PeerProfile::PeatMesh(habits);
     config.peers = vec![PeerAddress { id: member.id(), sockets: member.local_addrs() }];
     let node = MeshNode::start(config).await.unwrap();
     let error = timeout(Duration::from_secs(30), acceptor.accept()).await.unwrap().unwrap();
