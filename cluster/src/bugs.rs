@@ -92,7 +92,7 @@ pub fn is_injected(bug: Bug) -> bool {
 
 /// Whether the bug is injected in this process, which is the case if `PG_JEPSEN_MUTANT` names it.
 #[cfg(not(test))]
-pub fn planted(bug: Bug) -> bool {
+pub fn is_injected(bug: Bug) -> bool {
     static INJECTED: OnceLock<String> = OnceLock::new();
     let name = INJECTED.get_or_init(|| std::env::var("PG_JEPSEN_MUTANT").unwrap_or_default());
     !name.is_empty() && *name == format!("{bug:?}")

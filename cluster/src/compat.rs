@@ -1,16 +1,19 @@
 //! Names and signatures that earlier releases exported. They keep existing code compiling, and the workspace
 //! doesn't use them.
+//!
+//! Each module of aliases is re-exported by the module that it is named after.
 
 use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::config::PeerTls;
 use crate::handle::Handle;
-use crate::pem;
 use crate::transport::tls;
+use crate::{MemberResponse, MembershipError, Node, PeerQueryHandler, Tap, Touched, View};
 
 impl Handle {
     /// Calls [`Handle::check_liveness`] and returns the error as text.
@@ -41,29 +44,84 @@ impl Handle {
 /// Calls [`pem::read_file`] and returns the error as text.
 #[doc(hidden)]
 pub fn read(path: &Path) -> Result<Vec<u8>, String> {
-    pem::read_file(path).map_err(|error| error.to_string())
+    crate::pem::read_file(path).map_err(|error| error.to_string())
 }
 
 /// Calls [`pem::parse_certificates`] and returns the error as text.
 #[doc(hidden)]
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    pem::parse_certificates(pem).map_err(|error| error.to_string())
+    crate::pem::parse_certificates(pem).map_err(|error| error.to_string())
 }
 
 /// Calls [`pem::parse_private_key`] and returns the error as text.
 #[doc(hidden)]
 pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
-    pem::parse_private_key(pem).map_err(|error| error.to_string())
+    crate::pem::parse_private_key(pem).map_err(|error| error.to_string())
 }
 
 /// Calls [`pem::validity_period`] and returns the error as text.
 #[doc(hidden)]
 pub fn validity(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, String> {
-    pem::validity_period(certificate).map_err(|error| error.to_string())
+    crate::pem::validity_period(certificate).map_err(|error| error.to_string())
 }
 
 /// Calls [`tls::validate`] and returns the error as text.
 #[doc(hidden)]
 pub fn check_peer_tls(files: &PeerTls, own_address: &str) -> Result<(), String> {
     tls::validate(files, own_address).map_err(|error| error.to_string())
+}
+
+pub(crate) mod root {
+    pub use crate::{
+        InitialMembers as Founders, MemberResponse as MemberAnswer,
+        MembershipCommand as MembershipOrder, PeerQueryHandler as Respondent,
+        VersionRaised as Raised,
+    };
+}
+
+pub(crate) mod backup {
+    pub use crate::backup::{
+        RecoveryPreview as Survey, RestoreOutcome as Made, preview_recovery as survey,
+    };
+}
+
+pub(crate) mod handle {
+    pub use crate::handle::VersionRaised as Raised;
+}
+
+pub(crate) mod membership {
+    pub use crate::membership::{InitialMembers as Founders, MembershipCommand as MembershipOrder};
+}
+
+pub(crate) mod pem {
+    pub use crate::pem::leaf_first as key_owner_first;
+}
+
+#[doc(hidden)]
+impl Handle {
+    pub async fn found(&self, timeout: Duration) -> Result<(), MembershipError> {
+        self.bootstrap(timeout).await
+    }
+
+    pub async fn survey(&self, query: &str, timeout: Duration) -> Vec<MemberResponse> {
+        self.query_members(query, timeout).await
+    }
+
+    pub fn respond_with(&self, handler: &Arc<dyn PeerQueryHandler>) {
+        self.set_query_handler(handler)
+    }
+}
+
+#[doc(hidden)]
+impl Node {
+    pub async fn hand_on_leadership(&self) {
+        self.transfer_leadership().await
+    }
+}
+
+#[doc(hidden)]
+impl Tap {
+    pub fn look(&self) -> (View, Option<Touched>) {
+        self.poll()
+    }
 }

@@ -14,7 +14,7 @@ use crate::error::{
     CommonVersionError, LivenessError, PeerTlsError, ProposeError, RaiseError, ReadIndexError,
     ReadinessError,
 };
-use crate::membership::{MembershipChanged, MembershipError, MembershipCommand, MembershipView};
+use crate::membership::{MembershipChanged, MembershipCommand, MembershipError, MembershipView};
 use crate::node::membership::membership_view;
 use crate::node::membership::request::{Operation, Request};
 use crate::node::monitor::watchdog;
@@ -28,9 +28,12 @@ use crate::store::tap_changes::KeyDepth;
 
 pub use crate::node::monitor::checks::NodeHealth;
 pub use crate::request::{Committed, Consistency};
-pub use crate::status::{Leadership, NodeStatus, NodeVersions, VersionRaised, Role, Upgrade};
+pub use crate::status::{Leadership, NodeStatus, NodeVersions, Role, Upgrade, VersionRaised};
 pub use crate::store::changes::Changes;
 pub use crate::store::{StorageCounts, View};
+
+#[doc(hidden)]
+pub use crate::compat::handle::*;
 
 /// Proposes, reads and watches through a running node. Cheap to clone; each clone keeps the data
 /// directory open.
@@ -320,7 +323,7 @@ impl Handle {
     /// Registers this node's handler for [`Handle::query_members`] queries. The node holds a weak reference, so the
     /// caller must keep `handler` alive. Only the first call has an effect.
     pub fn set_query_handler(&self, handler: &Arc<dyn PeerQueryHandler>) {
-        self.parts.peer_queries.respond_with(handler);
+        self.parts.peer_queries.set_handler(handler);
     }
 
     /// Sends a query to the [`PeerQueryHandler`] of every member in parallel, including this node. Requires neither

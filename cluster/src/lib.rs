@@ -70,12 +70,12 @@ pub use error::{
 };
 pub use handle::{
     Changes, Committed, Consistency, Handle, Leadership, NodeHealth, NodeStatus, NodeVersions,
-    VersionRaised, Role, StorageCounts, Upgrade, View,
+    Role, StorageCounts, Upgrade, VersionRaised, View,
 };
 pub use health::{Alarm, AlarmCode};
 pub use membership::{
-    Departure, InitialMembers, MembershipChanged, MembershipConfig, MembershipError, MembershipCommand,
-    MembershipView,
+    Departure, InitialMembers, MembershipChanged, MembershipCommand, MembershipConfig,
+    MembershipError, MembershipView,
 };
 pub use node::peer_query::{MemberResponse, PeerQueryHandler};
 pub use node::{Node, WriteCounts};
@@ -85,3 +85,6 @@ pub use transport::tls::validate as validate_peer_tls;
 
 #[doc(hidden)]
 pub use compat::check_peer_tls;
+
+#[doc(hidden)]
+pub use crate::compat::root::*;

@@ -14,6 +14,7 @@
 
 pub mod check;
 pub mod cli;
+mod compat;
 pub mod doctor;
 pub mod harness;
 pub mod history;

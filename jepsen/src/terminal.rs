@@ -8,6 +8,9 @@ use clap::Args;
 
 use crate::nemesis::Class;
 
+#[doc(hidden)]
+pub use crate::compat::terminal::*;
+
 /// Options common to all modes.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Options {

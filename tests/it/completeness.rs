@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::identity::endpoint_id;
-use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh};
+use peat_gateway_mesh::node::profile::{PeatMesh, PeerProfile};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig, Pacing};
 use serde_json::{Value, json};
 

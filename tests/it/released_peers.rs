@@ -12,7 +12,7 @@ use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::credentials::Credentials;
 use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::identity;
-use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh, PeatProtocol};
+use peat_gateway_mesh::node::profile::{PeatMesh, PeatProtocol, PeerProfile};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -82,7 +82,8 @@ fn from_header(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError>
     let corrupt = |what: &str| StoreError::Snapshot(format!("it is corrupt: {what}"));
     let membership = stored_membership_from_stored(header.membership.clone().unwrap_or_default())
         .map_err(|error| corrupt(&error.to_string()))?;
-    let hash: StateHash = codec::decode_exact(&header.state_hash).map_err(|error| corrupt(&error))?;
+    let hash: StateHash =
+        codec::decode_exact(&header.state_hash).map_err(|error| corrupt(&error.to_string()))?;
     let cluster_id = match header.cluster_id.len() {
         0 => None,
         16 => header.cluster_id[..].try_into().ok(),
@@ -107,7 +108,8 @@ fn from_header(header: &proto::SnapshotHeader) -> Result<Inspection, StoreError>
 
 /// Adds the cluster's settings, origin or clock to the inspection, if the row holds one of them.
 fn record(found: &mut Inspection, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-    let wrong = |reason: String| StoreError::Snapshot(format!("it is corrupt: {reason}"));
+    let wrong =
+        |reason: codec::DecodeError| StoreError::Snapshot(format!("it is corrupt: {reason}"));
     if key == [ClusterKey::Settings as u8] {
         let settings: ClusterSettings = codec::decode_exact(value).map_err(wrong)?;
         found.command_version = Some(settings.version);

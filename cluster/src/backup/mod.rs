@@ -28,8 +28,11 @@ use crate::store::StoreError;
 use crate::store::restore::BuildError;
 
 pub use inspect::{inspect, inspect_stream};
-pub use recover::{RecoverOptions, recover, preview_recovery};
+pub use recover::{RecoverOptions, preview_recovery, recover};
 pub use restore::{Operator, restore};
+
+#[doc(hidden)]
+pub use crate::compat::backup::*;
 
 /// Why writing or inspecting a snapshot, a restore or a recovery failed.
 #[derive(Debug, Error)]

@@ -10,7 +10,9 @@ use peat_gateway_state::ids::NodeId;
 
 use super::inspect::members;
 use super::restore::{Operator, Source, build_directory, from_file, generate_cluster_id};
-use super::{RestoreOutcome, PendingEntry, Progress, SnapshotError, RecoveryPreview, inspect, unix_ms};
+use super::{
+    PendingEntry, Progress, RecoveryPreview, RestoreOutcome, SnapshotError, inspect, unix_ms,
+};
 use crate::store::restore::{Directory, Keep, RestoreOperation, Survivor, complete_switch};
 
 /// Minimum number of hexadecimal digits of the state hash that the operator must type.
@@ -33,7 +35,10 @@ pub struct RecoverOptions {
 ///
 /// # Errors
 /// `RejectedEvent` if the directory is in use, is not a data directory, is unreadable or is corrupt.
-pub fn preview_recovery(data_dir: &Path, keep_unconfirmed: bool) -> Result<RecoveryPreview, SnapshotError> {
+pub fn preview_recovery(
+    data_dir: &Path,
+    keep_unconfirmed: bool,
+) -> Result<RecoveryPreview, SnapshotError> {
     let (directory, survivor) = open(data_dir)?;
     survey_of(&directory, &survivor, keep(keep_unconfirmed))
 }

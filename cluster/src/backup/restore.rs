@@ -6,7 +6,7 @@ use peat_gateway_state::apply::restore::{Backup, Facts};
 use peat_gateway_state::command::Actor;
 use peat_gateway_state::ids::NodeId;
 
-use super::{Inspection, RestoreOutcome, NewCluster, Progress, SnapshotError, inspect, unix_ms};
+use super::{Inspection, NewCluster, Progress, RestoreOutcome, SnapshotError, inspect, unix_ms};
 use crate::store::StoreError;
 use crate::store::restore::{
     AddRow, Built, Directory, Plan, RestoreOperation, Retire, SnapshotReader, StagingDirectory,

@@ -36,7 +36,7 @@ pub(crate) struct PeerQueries {
 }
 
 impl PeerQueries {
-    pub(crate) fn respond_with(&self, handler: &Arc<dyn PeerQueryHandler>) {
+    pub(crate) fn set_handler(&self, handler: &Arc<dyn PeerQueryHandler>) {
         self.handler.get_or_init(|| Arc::downgrade(handler));
     }
 

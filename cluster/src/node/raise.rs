@@ -24,7 +24,7 @@ use super::status;
 use super::versions::{QUERY_TIMEOUT, Versions, upgrade};
 use super::write::Proposals;
 use crate::error::{ProposeError, RaiseError};
-use crate::status::{Leadership, VersionRaised, Upgrade};
+use crate::status::{Leadership, Upgrade, VersionRaised};
 
 /// Timeout for raising the version.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -97,7 +97,11 @@ impl VersionUpgrader<'_> {
     ///
     /// Members in `without` are considered only if they respond. A member that returns with an older build
     /// stops at the entry that raises the version, so it can do no harm.
-    async fn raise_locally(&self, actor: Actor, without: &[NodeId]) -> Result<VersionRaised, RaiseError> {
+    async fn raise_locally(
+        &self,
+        actor: Actor,
+        without: &[NodeId],
+    ) -> Result<VersionRaised, RaiseError> {
         let leadership = *self.core.leadership.borrow();
         let Leadership::Leader { term, epoch } = leadership else {
             return Err(RaiseError::Unavailable("this node is not the leader yet".to_owned()));

@@ -323,7 +323,8 @@ fn digest(entry: &Entry) -> u64 {
 
 fn effect(entry: &Entry) -> EntryEffect {
     let EntryPayload::Normal(command) = &entry.payload else { return EntryEffect::Other };
-    let envelope: Envelope = codec::decode_exact(&command.envelope).expect("an envelope can be read");
+    let envelope: Envelope =
+        codec::decode_exact(&command.envelope).expect("an envelope can be read");
     match envelope.command {
         Command::CreateOrganization(create) => {
             EntryEffect::Create { register: create.org_id.to_string(), value: create.display_name }

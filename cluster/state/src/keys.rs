@@ -13,6 +13,9 @@ use crate::ids::{
 };
 use crate::record::{AuditMark, ClusterKey, Due, Grantee, RoleBinding};
 
+#[doc(hidden)]
+pub use crate::compat::keys::*;
+
 /// A half-open range of keys of one space: `start <= key < end`.
 pub type KeyRange = (Vec<u8>, Vec<u8>);
 

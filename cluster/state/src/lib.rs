@@ -43,6 +43,9 @@ pub use command::{Actor, Command, Envelope};
 pub use outcome::{Outcome, Rejection, RejectionKind};
 pub use space::{Family, ReadError, Reader, Space};
 
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
 /// The latest version of commands and records that this build supports. It supports all earlier ones too.
 ///
 /// A command newer than the cluster version is never proposed, and the cluster version never exceeds the

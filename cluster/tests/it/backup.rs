@@ -9,8 +9,8 @@ use crate::support::{
     Cluster, TIMEOUT, at_least, closed, config, free_addresses, has, wait, write,
 };
 use peat_gateway_cluster::backup::{
-    Backup, Inspection, RestoreOutcome, NewCluster, Operator, RecoverOptions, SnapshotError, inspect,
-    inspect_stream, recover, restore, preview_recovery,
+    Backup, Inspection, NewCluster, Operator, RecoverOptions, RestoreOutcome, SnapshotError,
+    inspect, inspect_stream, preview_recovery, recover, restore,
 };
 use peat_gateway_cluster::{Consistency, Handle, Leadership, Node};
 use peat_gateway_state::apply::restore::RAISE;

@@ -3,10 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Requirements, Finding};
+use super::{Finding, Requirements};
 use crate::history::{Event, Kind, Operation, Outcome, Payload};
 
-pub(super) fn check(events: &[Event], operations: &[Operation<'_>], demands: &Requirements) -> Finding {
+pub(super) fn check(
+    events: &[Event],
+    operations: &[Operation<'_>],
+    demands: &Requirements,
+) -> Finding {
     let mut finding = Finding::new("coverage", "faults installed");
     let mut installed: BTreeMap<&str, u64> = BTreeMap::new();
     let mut skipped: BTreeSet<(&str, &str)> = BTreeSet::new();

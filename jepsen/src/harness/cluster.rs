@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, bail};
 use serde_json::{Value, json};
 
-use super::api::{Response, Client, Request};
+use super::api::{Client, Request, Response};
 use super::disk::Disk;
-use super::network::{self, Network, HostIndex};
+use super::network::{self, HostIndex, Network};
 use super::node::{ALLOW_PLAIN_HTTP, Node};
 use super::recorder::Recorder;
 use super::{cgroup, files, isolation};
-use crate::history::{ProcessSeen, Payload};
+use crate::history::{Payload, ProcessSeen};
 
 /// The admin token.
 pub const ADMIN_TOKEN: &str = "canary-admin-token-6f1d2c";

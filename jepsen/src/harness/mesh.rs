@@ -12,6 +12,9 @@ use super::isolation;
 use super::network::{self, Network};
 use crate::history::Written;
 
+#[doc(hidden)]
+pub use crate::compat::harness_mesh::*;
+
 const FIRST_PORT: u16 = 11_300;
 /// Collections that sync every change. Other collections sync only the latest state.
 const FULL_HISTORY: [&str; 2] = ["sensors:", "messages:"];

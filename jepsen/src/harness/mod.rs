@@ -22,9 +22,12 @@ pub mod mesh;
 pub mod nats;
 pub mod network;
 pub mod node;
-pub mod retry;
 pub mod recorder;
+pub mod retry;
 pub mod secrets;
 pub mod switch;
 pub mod system;
 pub mod webhook;
+
+#[doc(hidden)]
+pub use crate::compat::harness::*;

@@ -12,8 +12,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::network::{self, Network};
-use super::retry::until;
 use super::recorder::Recorder;
+use super::retry::until;
 use super::webhook::delivery;
 use super::{command, isolation};
 use crate::history::{Delivery, Payload};

@@ -11,9 +11,12 @@ use anyhow::{Context, Result, anyhow};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::command::{feed, run};
-use super::switch::{Counts, Link, Links, Switch, SharedSearch};
+use super::switch::{Counts, Link, Links, SharedSearch, Switch};
 use super::system;
 use crate::random::Random;
+
+#[doc(hidden)]
+pub use crate::compat::harness_network::*;
 
 /// The index of a network namespace: of a gateway node, the clients, the mesh nodes or the sinks.
 pub type HostIndex = usize;

@@ -15,6 +15,9 @@ use super::recorder::Recorder;
 use crate::history::{Delivery, Payload};
 use crate::random::Random;
 
+#[doc(hidden)]
+pub use crate::compat::harness_webhook::*;
+
 /// The receiver's port.
 const PORT: u16 = 8090;
 

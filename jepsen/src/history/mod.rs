@@ -26,6 +26,9 @@ pub use observed::{
 };
 pub use pairs::{Operation, Outcome, operations};
 
+#[doc(hidden)]
+pub use crate::compat::history::*;
+
 /// One line of a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {

@@ -11,8 +11,11 @@ use std::thread::JoinHandle;
 
 use anyhow::{Context, Result};
 
-use crate::harness::api::{Response, Client, Request, TransportError};
+use crate::harness::api::{Client, Request, Response, TransportError};
 use crate::history::Kind;
+
+#[doc(hidden)]
+pub use crate::compat::load::*;
 
 /// A group of worker threads that run until they are stopped.
 #[derive(Default)]

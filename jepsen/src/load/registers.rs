@@ -15,7 +15,7 @@ use crate::harness::api::{Client, Request};
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster};
 use crate::harness::network::HostIndex;
 use crate::harness::recorder::Recorder;
-use crate::history::{Change, Kind, Seen, Payload};
+use crate::history::{Change, Kind, Payload, Seen};
 use crate::random::Random;
 
 /// Number of clients that share a register.

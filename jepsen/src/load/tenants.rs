@@ -152,7 +152,11 @@ impl TenantWriter {
         let outcome =
             send_once(&mut self.client, &Request { method, path, headers: &headers, body });
         let log = outcome.response.log().filter(|_| outcome.kind == Kind::Ok);
-        self.recorder.record("tenants", outcome.kind, Payload::Entity(EntitySeen { log, ..invocation }));
+        self.recorder.record(
+            "tenants",
+            outcome.kind,
+            Payload::Entity(EntitySeen { log, ..invocation }),
+        );
         (outcome.kind == Kind::Ok).then(|| outcome.response.json())
     }
 }

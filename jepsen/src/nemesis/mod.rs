@@ -32,6 +32,9 @@ use crate::random::Random;
 
 pub use schedule::{PlannedFault, Schedule, schedule};
 
+#[doc(hidden)]
+pub use crate::compat::nemesis::*;
+
 /// Fault classes, in catalog order.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ValueEnum,
@@ -216,7 +219,12 @@ fn one(world: &World, planned: &PlannedFault) {
     }
 }
 
-fn install(world: &World, planned: &PlannedFault, duration: Duration, random: &mut Random) -> Attempt {
+fn install(
+    world: &World,
+    planned: &PlannedFault,
+    duration: Duration,
+    random: &mut Random,
+) -> Attempt {
     match planned.class {
         Class::Kill => processes::kill(world, duration, random),
         Class::Pause => processes::pause(world, duration, random),

@@ -10,7 +10,10 @@ use crate::check::{Finding, Problem, Verdict};
 use crate::history::{Event, Payload};
 
 pub use results::Results;
-pub use statistics::{Fault, Statistics, LeaderPeriod, Second};
+pub use statistics::{Fault, LeaderPeriod, Second, Statistics};
+
+#[doc(hidden)]
+pub use crate::compat::report::*;
 
 /// Maximum number of events shown in full for one problem.
 const EVENTS_SHOWN_MAX: usize = 6;

@@ -90,9 +90,10 @@ pub(super) fn draw(events: &[Event], wrong: &Event) -> String {
 
 fn register(what: &Payload) -> Option<&str> {
     match what {
-        Payload::Create(change) | Payload::Write(change) | Payload::Cas(change) | Payload::Delete(change) => {
-            Some(&change.key)
-        }
+        Payload::Create(change)
+        | Payload::Write(change)
+        | Payload::Cas(change)
+        | Payload::Delete(change) => Some(&change.key),
         Payload::Read(seen) | Payload::StaleRead(seen) => Some(&seen.key),
         _ => None,
     }

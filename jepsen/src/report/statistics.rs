@@ -110,7 +110,9 @@ impl Statistics {
         let mut latencies: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
         for operation in operations(events) {
             let is_change = match operation.asked.what {
-                Payload::Create(_) | Payload::Write(_) | Payload::Cas(_) | Payload::Delete(_) => true,
+                Payload::Create(_) | Payload::Write(_) | Payload::Cas(_) | Payload::Delete(_) => {
+                    true
+                }
                 Payload::Read(_) | Payload::StaleRead(_) => false,
                 _ => continue,
             };
@@ -185,7 +187,10 @@ impl Statistics {
         let is_change = |event: &&Event| {
             let what = &event.what;
             event.kind == Kind::Ok
-                && matches!(what, Payload::Create(_) | Payload::Write(_) | Payload::Cas(_) | Payload::Delete(_))
+                && matches!(
+                    what,
+                    Payload::Create(_) | Payload::Write(_) | Payload::Cas(_) | Payload::Delete(_)
+                )
         };
         let changes: Vec<u64> = events.iter().filter(is_change).map(|event| event.time).collect();
         let mut open: HashMap<usize, (usize, u64)> = HashMap::new();
@@ -235,9 +240,10 @@ impl Statistics {
 /// Whether a rejection is the correct response: another client won a race, or the record doesn't exist.
 fn is_expected_rejection(operation: &Operation<'_>) -> bool {
     let error = match &operation.last().what {
-        Payload::Create(change) | Payload::Write(change) | Payload::Cas(change) | Payload::Delete(change) => {
-            change.error.as_deref()
-        }
+        Payload::Create(change)
+        | Payload::Write(change)
+        | Payload::Cas(change)
+        | Payload::Delete(change) => change.error.as_deref(),
         _ => None,
     };
     ["404", "409", "412"].iter().any(|code| error.is_some_and(|error| error.starts_with(code)))

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use super::setup::{ORG, Testbed};
 use crate::harness::network::HostIndex;
 use crate::harness::{audit, files};
-use crate::history::{CanaryScan, Event, ProcessSeen, Payload};
+use crate::history::{CanaryScan, Event, Payload, ProcessSeen};
 use crate::random::Random;
 
 /// Maximum number of organization audit chains that are read from one node each.

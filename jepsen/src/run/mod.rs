@@ -59,7 +59,8 @@ pub fn run(settings: &Settings, directory: &Path) -> Result<Results> {
 fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result<()> {
     let mut random = Random::seeded(settings.seed);
     let parts = Testbed::make(settings, directory, recorder.clone(), &mut random)?;
-    let enter = |name: &str| recorder.record_observation("harness", Payload::Phase(name.to_owned()));
+    let enter =
+        |name: &str| recorder.record_observation("harness", Payload::Phase(name.to_owned()));
     let mut clients = WorkerGroup::new();
     registers::add(
         &mut clients,

@@ -60,7 +60,8 @@ pub(super) fn wait(
 fn changes_since_healing(events: &[Event]) -> usize {
     let is_change = |event: &&Event| {
         let what = &event.what;
-        event.kind == Kind::Ok && matches!(what, Payload::Write(_) | Payload::Create(_) | Payload::Cas(_))
+        event.kind == Kind::Ok
+            && matches!(what, Payload::Write(_) | Payload::Create(_) | Payload::Cas(_))
     };
     let is_healed = |event: &&Event| event.what != Payload::Phase(phase::HEALED.to_owned());
     events.iter().rev().take_while(is_healed).filter(is_change).count()

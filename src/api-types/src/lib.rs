@@ -4,6 +4,7 @@
 //! request and response type is exported from the crate root.
 
 pub mod audit;
+mod compat;
 pub mod exact_json;
 pub mod invisible_chars;
 pub mod query;

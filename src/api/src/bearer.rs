@@ -39,8 +39,11 @@ pub(super) async fn bearer_of(
     consistency: Consistency,
 ) -> Result<Option<Caller>, Error> {
     let named = request.headers.get(PROVIDER).and_then(|name| name.to_str().ok());
-    let caller =
-        api.service.providers.identify_bearer(token, named, organization(request).as_ref(), consistency).await?;
+    let caller = api
+        .service
+        .providers
+        .identify_bearer(token, named, organization(request).as_ref(), consistency)
+        .await?;
     if caller.is_none() && matches!(api.access, Access::Tokens(_)) {
         let detail = format!(
             "found no identity provider for the token's issuer; outside /orgs/ORG, specify an organization's \

@@ -51,7 +51,8 @@ async fn list_certificates(
             service.certificates.list_expiring(&request.call, &org, &app, within_ms, limit).await?;
         return Ok(ApiResponse::of(reply, |found| found.into_iter().map(Into::into).collect()));
     }
-    let reply = service.certificates.list(&request.call, &org, &app, cursor.as_deref(), limit).await?;
+    let reply =
+        service.certificates.list(&request.call, &org, &app, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.node_id.as_str());
@@ -77,7 +78,9 @@ async fn issue_certificate(
     let WriteRequest { call, body: Body(body), .. } = request;
     let key = match (&body.public_key, body.derive_key) {
         (Some(given), false) => public_key(given)?,
-        (None, true) => api.service.formations.derive_device_key(&call, (&org, &app), &body.node_id).await?,
+        (None, true) => {
+            api.service.formations.derive_device_key(&call, (&org, &app), &body.node_id).await?
+        }
         _ => {
             let error = Error::field(
                 "invalid_body",
@@ -184,7 +187,10 @@ async fn list_revocations(
 ) -> HandlerResult<Vec<RevocationView>> {
     let Paging { limit, cursor } = request.parameters.try_into()?;
     let service = &api.service;
-    let reply = service.certificates.list_revocations(&request.call, &org, &app, cursor.as_deref(), limit).await?;
+    let reply = service
+        .certificates
+        .list_revocations(&request.call, &org, &app, cursor.as_deref(), limit)
+        .await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(&last.subject.to_string());

@@ -21,9 +21,10 @@ pub(super) async fn delete(
     let WriteRequestWithQuery(request, DryRunQuery { dry_run }) = deletion;
     let (service, call, revision) = (&api.service, &request.call, request.expected_revision);
     if dry_run == Some(true) {
-        return Ok(ApiResponse::of(service.deletions.preview(call, org, part, revision).await?, |removal| {
-            removal
-        }));
+        return Ok(ApiResponse::of(
+            service.deletions.preview(call, org, part, revision).await?,
+            |removal| removal,
+        ));
     }
     Ok(ApiResponse::no_content(match part {
         Part::Whole => service.organizations.delete(call, org, revision).await?,

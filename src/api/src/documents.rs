@@ -59,7 +59,8 @@ async fn list_documents(
     };
     let reply = api
         .service
-        .documents.list(&request.call, (&org, &app), selection(filter), position, limit)
+        .documents
+        .list(&request.call, (&org, &app), selection(filter), position, limit)
         .await?;
     let next = reply.value.items.last().filter(|_| reply.value.more).map(|last| {
         let time = if newest_first { format!("{} ", last.last_modified) } else { String::new() };
@@ -90,7 +91,8 @@ async fn count_documents(
 ) -> HandlerResult<DocumentCounts> {
     let reply = api
         .service
-        .documents.count(&request.call, (&org, &app), selection(request.parameters))
+        .documents
+        .count(&request.call, (&org, &app), selection(request.parameters))
         .await?;
     Ok(ApiResponse::of(reply, |counts| counts))
 }
@@ -144,8 +146,11 @@ async fn list_document_changes(
 ) -> HandlerResult<Vec<DocumentChange>> {
     let DocumentChangesQuery { before, limit } = request.parameters;
     let limit = page_limit(limit)?;
-    let reply =
-        api.service.documents.list_changes(&request.call, (&org, &app), &key, before, limit).await?;
+    let reply = api
+        .service
+        .documents
+        .list_changes(&request.call, (&org, &app), &key, before, limit)
+        .await?;
     let next = reply
         .value
         .last()

@@ -68,7 +68,8 @@ async fn enroll(
     let (applicant, proof) = request
         .and_then(|request| Ok(applicant((&org, &app), &headers, handshake.as_deref(), request)?))
         .inspect_err(|_| api.service.enrollment.count_rejection(&context.source, &org))?;
-    let Reply { value, index } = api.service.enrollment.enroll_with_proof(applicant, &proof).await?;
+    let Reply { value, index } =
+        api.service.enrollment.enroll_with_proof(applicant, &proof).await?;
     let pending = match value {
         Admission::Enrolled(enrolled) => {
             return Ok(ApiResponse::of(Reply { value: *enrolled, index }, enrolled_view).secret());
@@ -134,8 +135,10 @@ async fn list_enrollment_requests(
 ) -> HandlerResult<Vec<EnrollmentRequestView>> {
     let Paging { limit, cursor } = request.parameters.try_into()?;
     let service = &api.service;
-    let reply =
-        service.enrollment_requests.list(&request.call, &org, &app, cursor.as_deref(), limit).await?;
+    let reply = service
+        .enrollment_requests
+        .list(&request.call, &org, &app, cursor.as_deref(), limit)
+        .await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(&last.subject.to_string());
@@ -159,7 +162,8 @@ async fn approve_enrollment(
     request: WriteRequest<Body<ApprovalBody>>,
 ) -> HandlerResult<CertificateView> {
     let WriteRequest { call, body: Body(body), .. } = request;
-    let reply = api.service.enrollment_requests.approve(&call, &org, &app, &key, approval(body)?).await?;
+    let reply =
+        api.service.enrollment_requests.approve(&call, &org, &app, &key, approval(body)?).await?;
     Ok(ApiResponse::of(reply, Into::into))
 }
 

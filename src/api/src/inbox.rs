@@ -8,7 +8,7 @@ use peat_gateway_api_types::{
     ApprovalOrDenial, DecisionResult, DecisionsBody, DeviceDecision, EnrollmentRequestView,
     InboxCounts, InboxEntry,
 };
-use peat_gateway_control::enrollment::inbox::InboxEntry;
+use peat_gateway_control::enrollment::inbox::InboxRequest;
 use peat_gateway_control::scope::{PageCursor, Scope};
 use peat_gateway_control::{Call, Error, Operation, Reply};
 use sha2::{Digest, Sha256};
@@ -53,7 +53,8 @@ async fn list_all_enrollments(
     let page = Paging::try_from(page)?;
     let reply = api
         .service
-        .inbox.list(
+        .inbox
+        .list(
             &request.call,
             parse_scope(scope),
             state,
@@ -61,7 +62,7 @@ async fn list_all_enrollments(
             page.limit,
         )
         .await?;
-    let key = |(org, app, last): &InboxEntry| PageCursor::write(org, app, &last.subject);
+    let key = |(org, app, last): &InboxRequest| PageCursor::write(org, app, &last.subject);
     Ok(paged(&uri, reply, key, InboxEntry::from))
 }
 
@@ -130,7 +131,11 @@ async fn decide(api: &Api, call: Call, one: DeviceDecision) -> (u64, DecisionRes
     let deciding = async {
         Ok::<_, Error>(match decision {
             ApprovalOrDenial::Approve(body) => {
-                service.enrollment_requests.approve(&call, org, app, key, approval(body)?).await?.index
+                service
+                    .enrollment_requests
+                    .approve(&call, org, app, key, approval(body)?)
+                    .await?
+                    .index
             }
             ApprovalOrDenial::Deny(body) => {
                 service.enrollment_requests.deny(&call, org, app, key, body.reason).await?.index

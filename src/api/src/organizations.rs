@@ -103,7 +103,8 @@ async fn update_organization(
     let quotas = quotas.unwrap_or_default().into();
     let reply = api
         .service
-        .organizations.update(&request.call, &org, request.expected_revision, display_name, quotas)
+        .organizations
+        .update(&request.call, &org, request.expected_revision, display_name, quotas)
         .await?;
     Ok(respond(reply))
 }

@@ -53,7 +53,8 @@ async fn get_flow(
     let scope = Scope { org: org_id, app: None };
     let reply = api
         .service
-        .flow.list(&request.call, scope, since.unwrap_or(0), cursor.as_deref(), limit)
+        .flow
+        .list(&request.call, scope, since.unwrap_or(0), cursor.as_deref(), limit)
         .await?;
     Ok(paged(&uri, reply, |series| series.org_id.clone(), |series| series))
 }
@@ -74,8 +75,11 @@ async fn list_completeness(
 ) -> HandlerResult<Vec<FormationCompleteness>> {
     let (scope, page) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
-    let reply =
-        api.service.completeness.list(&request.call, parse_scope(scope), cursor.as_deref(), limit).await?;
+    let reply = api
+        .service
+        .completeness
+        .list(&request.call, parse_scope(scope), cursor.as_deref(), limit)
+        .await?;
     Ok(paged(&uri, reply, |one| format!("{}/{}", one.org_id, one.app_id), |one| one))
 }
 

@@ -64,7 +64,8 @@ async fn list_all_certificates(
         DeviceFilter { name: name.unwrap_or_default().trim_start().to_owned(), expiring_within_ms };
     let reply = api
         .service
-        .presence.list_devices(
+        .presence
+        .list_devices(
             &request.call,
             parse_scope(scope),
             filter,

@@ -109,7 +109,8 @@ async fn exchange_token(
         let (applicant, proof) = form
             .and_then(|form| applicant(form, &org, &app, (&context.source, &context.request_id)))
             .inspect_err(|_| api.service.enrollment.count_rejection(&context.source, &org))?;
-        let Reply { value, index } = api.service.enrollment.enroll_with_proof(applicant, &proof).await?;
+        let Reply { value, index } =
+            api.service.enrollment.enroll_with_proof(applicant, &proof).await?;
         let word = match value {
             Admission::Enrolled(enrolled) => {
                 let response = ApiResponse::of(Reply { value: *enrolled, index }, exchanged_view);
@@ -143,7 +144,8 @@ async fn begin_device_enrollment(
     let idp_id = non_empty(&request.body.0.idp_id);
     let reply = api
         .service
-        .enrollment.begin_device_code(&request.call.source, (&org, &app), idp_id.as_deref())
+        .enrollment
+        .begin_device_code(&request.call.source, (&org, &app), idp_id.as_deref())
         .await?;
     Ok(ApiResponse::of(reply, |code| code).secret())
 }

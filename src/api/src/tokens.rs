@@ -55,7 +55,11 @@ async fn list_tokens(
     request: ReadRequest<PageQuery>,
 ) -> HandlerResult<Vec<TokenView>> {
     let Paging { limit, cursor } = request.parameters.try_into()?;
-    let reply = api.service.enrollment_tokens.list(&request.call, &org, &app, cursor.as_deref(), limit).await?;
+    let reply = api
+        .service
+        .enrollment_tokens
+        .list(&request.call, &org, &app, cursor.as_deref(), limit)
+        .await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         let cursor = cursor_after(last.token_id.as_str());
@@ -77,7 +81,10 @@ async fn get_token(
     Ids((org, token)): Ids<(String, String)>,
     request: ReadRequest<()>,
 ) -> HandlerResult<TokenView> {
-    Ok(ApiResponse::of(api.service.enrollment_tokens.get(&request.call, &org, &token).await?, Into::into))
+    Ok(ApiResponse::of(
+        api.service.enrollment_tokens.get(&request.call, &org, &token).await?,
+        Into::into,
+    ))
 }
 
 /// Revokes an enrollment token, so that no more devices can enroll with it. Enrolled devices keep their
@@ -93,7 +100,10 @@ async fn revoke_token(
     Ids((org, token)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<TokenView> {
-    Ok(ApiResponse::of(api.service.enrollment_tokens.revoke(&request.call, &org, &token).await?, Into::into))
+    Ok(ApiResponse::of(
+        api.service.enrollment_tokens.revoke(&request.call, &org, &token).await?,
+        Into::into,
+    ))
 }
 
 /// Deletes an enrollment token.
@@ -108,5 +118,7 @@ async fn delete_token(
     Ids((org, token)): Ids<(String, String)>,
     request: WriteRequest<Empty>,
 ) -> HandlerResult<()> {
-    Ok(ApiResponse::no_content(api.service.enrollment_tokens.delete(&request.call, &org, &token).await?))
+    Ok(ApiResponse::no_content(
+        api.service.enrollment_tokens.delete(&request.call, &org, &token).await?,
+    ))
 }

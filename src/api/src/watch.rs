@@ -10,7 +10,7 @@ use futures_util::{StreamExt, stream};
 use peat_gateway_api_types::WatchHello;
 use peat_gateway_api_types::query::{self, WatchQuery};
 use peat_gateway_control::scope::Scope;
-use peat_gateway_control::watch::{WatchEvent, Topic};
+use peat_gateway_control::watch::{Topic, WatchEvent};
 use peat_gateway_control::{Error, Reply};
 use peat_gateway_host::clock::unix_ms;
 use serde_json::json;
@@ -58,8 +58,11 @@ async fn watch(
     let topics = topics.map_or_else(|| query::Topic::ALL.to_vec(), |list| list.0);
     let topics = topics.into_iter().map(topic).collect();
     let permit = api.service.capacity.watchers.take()?;
-    let Reply { value: watcher, index } =
-        api.service.watches.start(request.call, Scope { org: org_id, app: None }, topics, after).await?;
+    let Reply { value: watcher, index } = api
+        .service
+        .watches
+        .start(request.call, Scope { org: org_id, app: None }, topics, after)
+        .await?;
     let hello = hello(&api, index).await?;
     let first = Event::default().event("hello").id(watcher.position().to_string()).json_data(hello);
     let (outlet, news) = mpsc::channel(QUEUED_MAX);

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use peat_gateway::measure::{Changes, LoadResult, FORMATION, LoadRequest, producer};
+use peat_gateway::measure::{Changes, FORMATION, LoadRequest, LoadResult, producer};
 use serde_json::json;
 
 use super::cluster::Cluster;
@@ -74,9 +74,13 @@ impl Journal {
     /// # Errors
     /// The leader could not append.
     pub(super) async fn write(&mut self, changes: Changes) -> anyhow::Result<()> {
-        self.execute(LoadRequest { number: self.next, changes: Some(changes), ..LoadRequest::default() })
-            .await
-            .map(drop)
+        self.execute(LoadRequest {
+            number: self.next,
+            changes: Some(changes),
+            ..LoadRequest::default()
+        })
+        .await
+        .map(drop)
     }
 
     async fn execute(&mut self, request: LoadRequest) -> anyhow::Result<Sample> {

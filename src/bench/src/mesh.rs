@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use peat_gateway_cli::tool::write;
 use peat_gateway_mesh::credentials::Credentials;
-use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh};
+use peat_gateway_mesh::node::profile::{PeatMesh, PeerProfile};
 use peat_gateway_mesh::node::workload::{Changes, Workload};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use serde_json::{Value, json};

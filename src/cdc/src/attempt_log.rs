@@ -10,7 +10,7 @@ use std::time::Duration;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::record::{
-    RESPONSE_BYTES_MAX, ATTEMPTS_KEPT, Attempt, HaltCause, Sink, DeliveryFailure,
+    ATTEMPTS_KEPT, Attempt, DeliveryFailure, HaltCause, RESPONSE_BYTES_MAX, Sink,
 };
 use tokio::sync::Notify;
 
@@ -64,8 +64,12 @@ impl AttemptLog {
         self.update_pending(|pending| {
             let since = pending.failure.as_ref().map_or(now, |previous| previous.since);
             let (status, reason) = (failure.status, truncate(&failure.reason));
-            pending.failure =
-                Some(DeliveryFailure { since, status, reason, next_try_at: now + milliseconds(delay) });
+            pending.failure = Some(DeliveryFailure {
+                since,
+                status,
+                reason,
+                next_try_at: now + milliseconds(delay),
+            });
             if now.saturating_sub(since) >= FAILING_MS_MAX {
                 pending.halt.get_or_insert(HaltCause::Failing);
             }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 #[cfg(feature = "mutants")]
-use peat_gateway_cluster::bugs::{Bug, planted};
+use peat_gateway_cluster::bugs::{Bug, is_injected};
 use peat_gateway_state::command::CursorAdvance;
 use peat_gateway_state::ids::{OrgId, SinkId};
 use tokio::sync::Notify;
@@ -106,7 +106,7 @@ pub(crate) async fn run<J: Journal>(
             continue;
         }
         #[cfg(feature = "mutants")]
-        if planted(Bug::CursorNotReplicated) {
+        if is_injected(Bug::CursorNotReplicated) {
             continue;
         }
         let started = Instant::now();

@@ -9,3 +9,18 @@ impl SinkCredentials {
         Self::from_json(plaintext).map_err(|DecodeError| DecodeError::MESSAGE)
     }
 }
+
+#[doc(hidden)]
+impl SinkCredentials {
+    pub fn hidden_in(&self, response: &str) -> String {
+        self.redact(response)
+    }
+
+    pub fn have_certificates(&self) -> bool {
+        self.has_certificates()
+    }
+
+    pub fn are_sent(&self) -> bool {
+        self.has_transmitted_secrets()
+    }
+}

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use peat_gateway_state::command::{DeadLetterReport, REPORT_ENTRIES_MAX, RejectedEvent};
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::record::{DeadLetter, DeliveryOrder, DeadLetterCount, DeadLetterState};
+use peat_gateway_state::record::{DeadLetter, DeadLetterCount, DeadLetterState, DeliveryOrder};
 
 use super::attempt_log::truncate;
 use super::journal::UnjournaledEvents;

@@ -12,8 +12,9 @@ use peat_gateway_cluster::{Changes, ProposeError};
 use peat_gateway_keys::{Binding, KeyError, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
-    CommitCursors, CursorAdvance, DELIVERY_FROM, ENVELOPE_BYTES_MAX, IDENTITY_FROM, DeadLetterReport,
-    PART_BYTES_MAX, ReportSink, SettleDeadLetters, SinkUpdate, StagePart, StagedDeadLetter, TrimJournal,
+    CommitCursors, CursorAdvance, DELIVERY_FROM, DeadLetterReport, ENVELOPE_BYTES_MAX,
+    IDENTITY_FROM, PART_BYTES_MAX, ReportSink, SettleDeadLetters, SinkUpdate, StagePart,
+    StagedDeadLetter, TrimJournal,
 };
 use peat_gateway_state::ids::{Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::outcome::code;

@@ -188,8 +188,8 @@ impl Lanes {
 /// Moves a failed batch to the end of the queue, if that injected bug is enabled.
 #[cfg(feature = "mutants")]
 fn requeue_at_back(queue: &mut VecDeque<Delivery>, batch: Vec<Delivery>) -> Vec<Delivery> {
-    use peat_gateway_cluster::bugs::{Bug, planted};
-    if !planted(Bug::RetryBehindOthers) {
+    use peat_gateway_cluster::bugs::{Bug, is_injected};
+    if !is_injected(Bug::RetryBehindOthers) {
         return batch;
     }
     queue.extend(batch);

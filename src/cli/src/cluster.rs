@@ -279,7 +279,11 @@ fn describe_hold(restored: &RestoredView) -> String {
 fn problems(nodes: &[Value]) -> String {
     let line = |node: &Value| {
         let problem = field!(NodeView: problem).decode(node).flatten()?;
-        Some(format!("node {}: {}\n", field!(NodeView: node_id).text(node), replace_invisible(&problem)))
+        Some(format!(
+            "node {}: {}\n",
+            field!(NodeView: node_id).text(node),
+            replace_invisible(&problem)
+        ))
     };
     nodes.iter().filter_map(line).collect()
 }

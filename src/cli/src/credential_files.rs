@@ -40,7 +40,8 @@ pub fn assertion(path: &Path) -> Result<String, Failure> {
 
 /// Returns only the certificates in a PEM file, so that a private key in the same file never leaves the machine.
 pub fn certificates(path: &Path) -> Result<String, Failure> {
-    let chain = pem::parse_certificates(text(path)?.as_bytes()).map_err(|why| unusable(path, why))?;
+    let chain =
+        pem::parse_certificates(text(path)?.as_bytes()).map_err(|why| unusable(path, why))?;
     let encoded = chain.iter().map(|der| STANDARD.encode(der));
     Ok(encoded
         .map(|body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n"))

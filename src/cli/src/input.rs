@@ -53,7 +53,8 @@ mod tests {
 
     #[test]
     fn invalid_json_fails_like_a_rejected_body_and_names_the_field() {
-        let failure = from_json::<RuleCondition>("--when", json!({"not": {"claim": 5}})).unwrap_err();
+        let failure =
+            from_json::<RuleCondition>("--when", json!({"not": {"claim": 5}})).unwrap_err();
         assert_eq!(failure.exit(), Exit::of_status(422));
         assert!(failure.message().starts_with("invalid --when: not.claim: "), "{failure:?}");
     }

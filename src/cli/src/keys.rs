@@ -115,7 +115,8 @@ pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> 
     }
     let mut remaining = in_use.decode()?;
     let done = remaining.remove(&keys.configured).unwrap_or(0);
-    let (total, configured) = (remaining.values().sum::<u64>(), replace_invisible(&keys.configured));
+    let (total, configured) =
+        (remaining.values().sum::<u64>(), replace_invisible(&keys.configured));
     let mut text = format!("{total} secrets would be rewrapped with {configured}\n");
     for (key, count) in &remaining {
         text.push_str(&format!("  {count} are encrypted with {key}\n"));

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 use peat_gateway_api_types::{
-    Claims, RuleBody, RuleEffect, RuleView, SimulationBody, SimulationView, TriedRule, RuleCondition,
+    Claims, RuleBody, RuleCondition, RuleEffect, RuleView, SimulationBody, SimulationView,
+    TriedRule,
 };
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;

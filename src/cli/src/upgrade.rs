@@ -73,8 +73,10 @@ pub(super) async fn settings(context: &Context, changes: Changes) -> Result<(), 
 pub(super) fn describe(upgrade: &UpgradeView) -> String {
     let UpgradeView { to, held_back_by, automatic_in_ms } = upgrade;
     if !held_back_by.is_empty() {
-        let lines: String =
-            held_back_by.iter().map(|reason| format!("  {}\n", replace_invisible(reason))).collect();
+        let lines: String = held_back_by
+            .iter()
+            .map(|reason| format!("  {}\n", replace_invisible(reason)))
+            .collect();
         return format!("upgrade to version {to} is blocked by\n{lines}");
     }
     match automatic_in_ms {

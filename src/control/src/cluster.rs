@@ -6,8 +6,8 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::{
     Changes, Committed, Consistency, Handle, KeyDepth, LivenessError, MemberResponse,
-    MembershipChanged, MembershipError, MembershipCommand, MembershipView, NodeHealth, NodeStatus,
-    ProposeError, RaiseError, VersionRaised, ReadIndexError, ReadinessError, Tap, Upgrade,
+    MembershipChanged, MembershipCommand, MembershipError, MembershipView, NodeHealth, NodeStatus,
+    ProposeError, RaiseError, ReadIndexError, ReadinessError, Tap, Upgrade, VersionRaised,
 };
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::{Actor, Envelope, Reader};
@@ -240,7 +240,11 @@ impl Cluster for Handle {
         Handle::named_members(self)
     }
 
-    fn survey<'a>(&'a self, query: &'a str, timeout: Duration) -> BoxFuture<'a, Vec<MemberResponse>> {
+    fn survey<'a>(
+        &'a self,
+        query: &'a str,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Vec<MemberResponse>> {
         Handle::query_members(self, query, timeout).boxed()
     }
 

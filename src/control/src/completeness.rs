@@ -14,7 +14,7 @@ use peat_gateway_state::record::{Formation, FormationStatus};
 use super::access::Operation;
 use super::scope::{PageCursor, Scope};
 use super::store::Store;
-use super::vitals::{Nodes, MemberQuery};
+use super::vitals::{MemberQuery, Nodes};
 use super::{Call, Error, Page, Reply};
 
 /// Maximum age of a cached report. Longer than a poll that waits for an unreachable member.
@@ -74,22 +74,22 @@ impl Completeness {
     /// Lists the completeness of the active formations visible to the caller, starting after `after`.
     ///
     /// # Errors
-    /// The caller isn't allowed to read any formation in `reach`, or the organization doesn't exist.
+    /// The caller isn't allowed to read any formation in `scope`, or the organization doesn't exist.
     pub async fn list(
         &self,
         call: &Call,
-        reach: Scope,
+        scope: Scope,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<FormationCompleteness>>, Error> {
-        reach.authorize(&call.caller, Operation::ReadFormation)?;
+        scope.authorize(&call.caller, Operation::ReadFormation)?;
         let (after, cache) = (PageCursor::read(after), self.cache.clone());
         // A local read, because a node without a quorum must still be able to report `unknown`.
         let snapshot = self.store.read_since(call.consistency.min_index).await?;
         let caller = call.caller.clone();
         snapshot
             .read_long(move |reader| {
-                let formations = reach.formations(reader, &caller, Operation::ReadFormation)?;
+                let formations = scope.formations(reader, &caller, Operation::ReadFormation)?;
                 let listed = formations.iter().filter(|formation| {
                     formation.status == FormationStatus::Active
                         && (&formation.org_id, &formation.app_id) > (&after.org, &after.app)

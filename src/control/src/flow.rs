@@ -97,17 +97,17 @@ impl EventFlow {
     pub async fn list(
         &self,
         call: &Call,
-        reach: Scope,
+        scope: Scope,
         since: u64,
         after: Option<&str>,
         limit: usize,
     ) -> Result<Reply<Page<FlowSeries>>, Error> {
-        reach.authorize(&call.caller, Operation::ReadSink)?;
+        scope.authorize(&call.caller, Operation::ReadSink)?;
         let index = self.store.read(call).await?.index();
         let flows = self.current(index).await?;
         let visible = flows.iter().filter(|(org, _)| {
             Some(org.as_str()) > after
-                && reach.is_visible(
+                && scope.is_visible(
                     &call.caller,
                     Operation::ReadSink,
                     Resource::Organization(org.as_str()),

@@ -44,11 +44,11 @@ pub mod notices;
 pub mod organizations;
 pub mod presence;
 pub mod providers;
-pub mod scope;
 pub mod rejections;
 pub mod removal;
 pub mod restored;
 pub mod rewrap;
+pub mod scope;
 pub mod search;
 mod service;
 pub mod settings;
@@ -82,6 +82,9 @@ use formation_ref::{app_id, org_id};
 use mesh_address::MeshAddresses;
 use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_keys::{Binding, SecretKind};
+
+#[doc(hidden)]
+pub use crate::compat::names::root::*;
 
 /// Timeout for a proposal, after which its outcome is unknown.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);

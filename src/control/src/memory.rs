@@ -11,9 +11,9 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use peat_gateway_cluster::backup::SnapshotError;
 use peat_gateway_cluster::{
-    Changes, Committed, Consistency, MembershipChanged, MembershipError, MembershipCommand,
-    MembershipView, NodeStatus, NodeVersions, ProposeError, RaiseError, VersionRaised, ReadIndexError,
-    Role, Upgrade,
+    Changes, Committed, Consistency, MembershipChanged, MembershipCommand, MembershipError,
+    MembershipView, NodeStatus, NodeVersions, ProposeError, RaiseError, ReadIndexError, Role,
+    Upgrade, VersionRaised,
 };
 use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{ClaimEpoch, Fence, InitializeCluster};
@@ -321,9 +321,8 @@ impl Cluster for Memory {
             }
             let node = match order {
                 MembershipCommand::Add { .. } => NodeId(8),
-                MembershipCommand::Promote { node, .. } | MembershipCommand::Remove { node, .. } => {
-                    node
-                }
+                MembershipCommand::Promote { node, .. }
+                | MembershipCommand::Remove { node, .. } => node,
                 MembershipCommand::Transfer { to } => to.unwrap_or(NODE),
             };
             Ok(MembershipChanged { membership: index + 1, node, index: index + 1 })

@@ -12,6 +12,9 @@ use super::scope::{PageCursor, Scope};
 use super::store::Store;
 use super::{Call, Error, Page, Reply};
 
+#[doc(hidden)]
+pub use crate::compat::names::presence::*;
+
 /// A peer that the gateway has seen.
 #[derive(Debug)]
 pub struct KnownPeer {
@@ -125,18 +128,18 @@ impl Presence {
     pub async fn list_devices(
         &self,
         call: &Call,
-        reach: Scope,
+        scope: Scope,
         filter: DeviceFilter,
         after: PageCursor,
         limit: usize,
     ) -> Result<Reply<Page<Device>>, Error> {
-        reach.authorize(&call.caller, Operation::ReadCertificate)?;
+        scope.authorize(&call.caller, Operation::ReadCertificate)?;
         self.store
             .read_blocking(call, move |reader, caller| {
                 let last =
                     keys::certificate(&after.org, &after.app, &MeshNodeId::from_trusted(after.id));
                 let mut found = Vec::new();
-                for formation in reach.formations(reader, caller, Operation::ReadCertificate)? {
+                for formation in scope.formations(reader, caller, Operation::ReadCertificate)? {
                     let links = Links::of(reader, &formation)?;
                     for certificate in
                         filter.find(reader, &formation, &last, limit + 1 - found.len())?

@@ -14,6 +14,9 @@ use super::{Caller, Error, Kind};
 #[doc(hidden)]
 pub use crate::compat::run_rejection_log as record;
 
+#[doc(hidden)]
+pub use crate::compat::names::rejections::*;
+
 /// How long rejections are aggregated before they are written.
 pub(super) const WINDOW: Duration = Duration::from_secs(60);
 /// Timeout for the final flush when the node drains.

@@ -10,6 +10,9 @@ use peat_gateway_state::{Reader, Space, keys, query};
 use super::Error;
 use super::access::{Caller, Operation, Resource, authorize};
 
+#[doc(hidden)]
+pub use crate::compat::names::scope::*;
+
 /// The formations that a request covers. Defaults to all that are visible to the caller.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {

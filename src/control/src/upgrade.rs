@@ -28,7 +28,11 @@ impl Upgrades {
     ///
     /// # Errors
     /// `upgrade_held_back`, listing the members that don't support the version or don't respond.
-    pub async fn finish(&self, call: &Call, without: Vec<NodeId>) -> Result<Reply<VersionRaised>, Error> {
+    pub async fn finish(
+        &self,
+        call: &Call,
+        without: Vec<NodeId>,
+    ) -> Result<Reply<VersionRaised>, Error> {
         authorize(&call.caller, Operation::FinishUpgrade, Resource::Platform)?;
         let raised = self.cluster.raise_version(call.actor(), without, RAISE_TIMEOUT).await;
         let value = raised.map_err(|error| {

@@ -15,6 +15,9 @@ use super::store::Store;
 use super::{Call, Cluster, Error, Kind, Reply};
 use crate::backup::BackupStatus;
 
+#[doc(hidden)]
+pub use crate::compat::names::vitals::*;
+
 /// Timeout for a member to respond. A member that times out is listed with that error.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 

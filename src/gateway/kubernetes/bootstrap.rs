@@ -4,7 +4,7 @@
 //! therefore writes the cluster ID to the ConfigMap `<StatefulSet>-cluster`, and no cluster is bootstrapped
 //! while an ID is recorded there.
 
-use peat_gateway_cluster::{InitialMembers, Handle};
+use peat_gateway_cluster::{Handle, InitialMembers};
 use serde_json::json;
 
 use super::client::CONFIG_MAP;

@@ -19,7 +19,7 @@ mod pods;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_cluster::{InitialMembers, Handle, Leadership};
+use peat_gateway_cluster::{Handle, InitialMembers, Leadership};
 use peat_gateway_config as config;
 use peat_gateway_control::notices::Notices;
 use prometheus::{IntGaugeVec, Opts, Registry};
@@ -58,7 +58,8 @@ impl StatefulSet {
             ));
         }
         let client = Client::new(url, &cluster.kubernetes_account_dir)?;
-        let pending = InitialMembers::Nobody("the first response from the Kubernetes API".to_owned());
+        let pending =
+            InitialMembers::Nobody("the first response from the Kubernetes API".to_owned());
         Ok(Some(Arc::new(Self { client, name, pod, founders: watch::Sender::new(pending) })))
     }
 

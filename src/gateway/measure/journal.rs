@@ -118,7 +118,12 @@ async fn execute(work: &LeaderWork, order: &LoadRequest) -> Result<LoadResult, P
     if let Some(changes) = order.changes {
         let failure =
             changes.journal(work, order.number).await.err().map(|error| error.to_string());
-        return Ok(LoadResult { number: order.number, latencies_us: Vec::new(), seconds: 0.0, failure });
+        return Ok(LoadResult {
+            number: order.number,
+            latencies_us: Vec::new(),
+            seconds: 0.0,
+            failure,
+        });
     }
     let start = Instant::now() + WARM_UP;
     let end = start + Duration::from_millis(order.duration_ms);

@@ -26,7 +26,7 @@ pub(super) fn open(config: &Config) -> Result<Keyring, ServeError> {
     }
     #[cfg(feature = "mutants")]
     if keys.kek.is_some()
-        && peat_gateway_cluster::bugs::planted(peat_gateway_cluster::bugs::Bug::KeyLogged)
+        && peat_gateway_cluster::bugs::is_injected(peat_gateway_cluster::bugs::Bug::KeyLogged)
     {
         warn!(kek = std::env::var("PEAT_KEK").unwrap_or_default(), "injected bug");
     }

@@ -36,7 +36,8 @@ impl LeaderTasks {
             // A restored cluster may be a drill. Its chains fork from the real ones and must not reach the SIEM.
             if held::released(&work.handle, &notices, &work.shutdown).await {
                 tokio::join!(
-                    work.shutdown.run_until_cancelled(service.checkpoints.run_schedule(checkpoint_interval)),
+                    work.shutdown
+                        .run_until_cancelled(service.checkpoints.run_schedule(checkpoint_interval)),
                     service.audit_forwarding.clone().run(work.clone(), sinks, notices.clone()),
                 );
             }

@@ -7,7 +7,7 @@ use std::future::Future;
 use std::time::Duration;
 
 #[cfg(feature = "mutants")]
-use peat_gateway_cluster::bugs::{Bug, planted};
+use peat_gateway_cluster::bugs::{Bug, is_injected};
 use peat_gateway_cluster::{Handle, Leadership as Part};
 use peat_gateway_keys::Keyring;
 use peat_gateway_leader::LeaderWork;
@@ -131,7 +131,7 @@ async fn supervise(
         () = shutdown.cancelled() => {}
     }
     #[cfg(feature = "mutants")]
-    if planted(Bug::OldEpochAccepted) && !shutdown.is_cancelled() {
+    if is_injected(Bug::OldEpochAccepted) && !shutdown.is_cancelled() {
         return Ok(());
     }
     stop.cancel();
@@ -175,7 +175,7 @@ mod tests {
     #[tokio::test]
     async fn leader_task_panic_is_not_swallowed() {
         let (_part, watched) = watch::channel(leader());
-        let work = tokio::spawn(async { panic!("planted") });
+        let work = tokio::spawn(async { panic!("injected") });
         let shutdown = CancellationToken::new();
         let ended = supervise(work, CancellationToken::new(), watched, &shutdown).await;
         assert!(matches!(ended, Err(LeadershipError::Failed(_))));

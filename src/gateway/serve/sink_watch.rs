@@ -118,7 +118,8 @@ mod tests {
 
     #[test]
     fn failing_sink_is_reported_long_before_it_is_disabled() {
-        let trouble = DeliveryFailure { since: 1, status: None, reason: "down".into(), next_try_at: 2 };
+        let trouble =
+            DeliveryFailure { since: 1, status: None, reason: "down".into(), next_try_at: 2 };
         let cursor = Cursor { trouble: Some(trouble), ..Cursor::default() };
         let at = |now_ms| {
             problem(

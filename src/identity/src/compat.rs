@@ -1,7 +1,10 @@
 //! Functions that earlier releases exported. New code should use their replacements, which return typed errors.
+//!
+//! Each module of aliases is re-exported by the module that it is named after.
 
 use reqwest::Url;
 
+use crate::Finding;
 use crate::oidc::{Settings, parse_secure_url};
 use crate::rules::{Condition, RuleCondition};
 
@@ -23,5 +26,24 @@ impl RuleCondition {
     #[doc(hidden)]
     pub fn checked(&self) -> Result<Condition, String> {
         self.compile().map_err(|error| error.to_string())
+    }
+}
+
+pub(crate) mod root {
+    pub use crate::PollResult as Polled;
+}
+
+pub(crate) mod rules {
+    pub use crate::rules::RuleCondition as Written;
+}
+
+#[doc(hidden)]
+impl Finding {
+    pub fn good(text: impl Into<String>) -> Self {
+        Self::passed(text)
+    }
+
+    pub fn bad(text: impl Into<String>) -> Self {
+        Self::failed(text)
     }
 }

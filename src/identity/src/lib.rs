@@ -20,3 +20,6 @@ pub use error::Error;
 pub use fetch::{Fetcher, Guard};
 pub use finding::Finding;
 pub use verified::{Claims, Identity};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;

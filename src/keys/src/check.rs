@@ -7,6 +7,9 @@ use peat_gateway_state::{ReadError, Reader, keys, query};
 use super::ring::sealed_with;
 use super::{Binding, KeyError, Keyring, SecretKind};
 
+#[doc(hidden)]
+pub use crate::compat::check::*;
+
 /// The known plaintext of the key check.
 pub const KEY_CHECK_TEXT: &[u8] = b"peat-gateway key check";
 
@@ -31,7 +34,10 @@ pub struct MissingKeys {
 ///
 /// # Errors
 /// The state can't be read.
-pub fn missing_keys(reader: &dyn Reader, keyring: &Keyring) -> Result<Option<MissingKeys>, ReadError> {
+pub fn missing_keys(
+    reader: &dyn Reader,
+    keyring: &Keyring,
+) -> Result<Option<MissingKeys>, ReadError> {
     let have = keyring.key_names();
     let (mut first, mut secrets) = (None, 0);
     query::scan_sealed(reader, &[], &mut |row| {

@@ -27,6 +27,7 @@
 )]
 mod cache;
 pub mod check;
+mod compat;
 pub mod envelope;
 mod genesis;
 #[cfg_attr(

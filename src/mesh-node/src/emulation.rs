@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use peat_gateway_cli::{Exit, Failure};
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::node::History;
-use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh, PeatProtocol};
+use peat_gateway_mesh::node::profile::{PeatMesh, PeatProtocol, PeerProfile};
 
 /// Arguments that control how the node behaves toward its peers.
 #[derive(Args, Debug)]
@@ -77,9 +77,12 @@ impl EmulationOptions {
         let published = PeatMesh::default();
         let failures_max = self.failures.unwrap_or(published.failures_max);
         match self.like {
-            Like::PeatMesh => {
-                Ok(PeerProfile::PeatMesh(PeatMesh { dialect, pushes: true, failures_max, ..published }))
-            }
+            Like::PeatMesh => Ok(PeerProfile::PeatMesh(PeatMesh {
+                dialect,
+                pushes: true,
+                failures_max,
+                ..published
+            })),
             _ if self.dialect.is_some() || self.failures.is_some() => {
                 let alone = "--dialect and --failures require --like peat-mesh-0.6";
                 Err(Failure::new(Exit::Usage, alone))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use ed25519_dalek::Signer as _;
-use peat_gateway_api_types::statements::{Purpose, statement, attestation_statement};
+use peat_gateway_api_types::statements::{Purpose, attestation_statement, statement};
 use peat_gateway_api_types::{Decision, DeviceEnrollmentForm, EnrollBody, EnrolledView};
 use peat_gateway_cli::credential_files::{self, unusable};
 use peat_gateway_cli::{Exit, Failure, read_ca_bundle, required_org};
@@ -95,7 +95,11 @@ impl HttpEnrollment {
             body.device_code = Some(code.device_code);
             poll_interval = Duration::from_secs(code.interval.max(1));
         } else if !is_member {
-            self.add_credential(&mut body, application, &attestation_statement(org, app, &key, node))?;
+            self.add_credential(
+                &mut body,
+                application,
+                &attestation_statement(org, app, &key, node),
+            )?;
         }
         let signed_now = || {
             let timestamp_ms = unix_ms();

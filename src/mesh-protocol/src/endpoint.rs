@@ -32,8 +32,12 @@ use crate::handshake_slots::HandshakeSlots;
 pub use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
 use crate::link::{Link, remote_address};
 pub use crate::link_error::{
-    CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, AUTHENTICATION_TIMEOUT, LinkError,
+    AUTHENTICATION_TIMEOUT, CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER,
+    LinkError,
 };
+
+#[doc(hidden)]
+pub use crate::compat::endpoint::*;
 
 /// The application protocol of sync connections.
 pub const SYNC_ALPN: &[u8] = b"cap/automerge/1";

@@ -24,6 +24,7 @@ pub mod batch;
 pub mod bundle;
 pub mod certificate;
 mod clock;
+mod compat;
 mod conflicts;
 pub mod credentials;
 mod derive;

@@ -60,7 +60,7 @@ pub enum LinkError {
         peer: EndpointId,
     },
     /// The handshake as a whole timed out.
-    #[error("failed to accept device: handshake timed out after {} s", GREETING_TIMEOUT.as_secs())]
+    #[error("failed to accept device: handshake timed out after {} s", AUTHENTICATION_TIMEOUT.as_secs())]
     TooSlow,
     /// The handshake task panicked.
     #[error("failed to accept device: the handshake task failed")]

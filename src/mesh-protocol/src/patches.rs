@@ -36,6 +36,9 @@ use serde_json::{Value, json};
 use crate::conflicts::{Loser, losers};
 use crate::json::{self, WRAPPING_KEY, scalar};
 
+#[doc(hidden)]
+pub use crate::compat::patches::*;
+
 /// Returns patches as a JSON array, in the same order. Patches are serialized one at a time, so only the
 /// output text is held in memory.
 #[must_use]

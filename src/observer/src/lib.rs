@@ -14,6 +14,7 @@
 //! certificate and revocations. Replies are built from the committed state (ADR 0003), so the next leader
 //! resumes where this one stopped.
 
+mod compat;
 mod document;
 mod document_message;
 mod formation;
@@ -53,6 +54,9 @@ pub use link::peers::{ConnectedPeer, Peers};
 pub use link::ports::Ports;
 pub use metrics::Metrics;
 pub use observer::Observer;
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 /// Timeout for closing connections at shutdown. Tasks that are still running are then aborted.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);

@@ -78,7 +78,8 @@ async fn start(kind: Kind, authority: &TestCa) -> Option<(Server, Vec<String>)> 
 /// Puts a mutual TLS proxy in front of a receiver, and returns its URL.
 async fn behind_tls(receiver: &Receiver, authority: &TestCa) -> String {
     let (own, mut roots) = (authority.sign(2100), rustls::RootCertStore::empty());
-    roots.add_parsable_certificates(pem::parse_certificates(authority.pem.as_bytes()).expect("PEM"));
+    roots
+        .add_parsable_certificates(pem::parse_certificates(authority.pem.as_bytes()).expect("PEM"));
     let (chain, key) = (
         pem::parse_certificates(own.cert.as_bytes()).expect("PEM"),
         pem::parse_private_key(own.key.as_bytes()).expect("PEM"),

@@ -116,7 +116,8 @@ impl SnapshotFile {
     }
 
     pub(super) fn hash(&self) -> Result<StateHash, StoreError> {
-        codec::decode_exact(&self.header.state_hash).map_err(StoreError::decode("snapshot state hash"))
+        codec::decode_exact(&self.header.state_hash)
+            .map_err(StoreError::decode("snapshot state hash"))
     }
 }
 

@@ -13,16 +13,16 @@ use super::work::{ApplyContext, Decided, reject};
 use super::{cursors, jobs, sink, staging, version};
 use crate::codec;
 use crate::command::{
-    Actor, DiscardDeadLetters, IDENTITY_FROM, DeadLetterReport, RedriveDeadLetters, RejectedEvent, SettleDeadLetters,
-    StagedDeadLetter,
+    Actor, DeadLetterReport, DiscardDeadLetters, IDENTITY_FROM, RedriveDeadLetters, RejectedEvent,
+    SettleDeadLetters, StagedDeadLetter,
 };
 use crate::ids::{OrgId, SinkId};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
-    RESPONSE_BYTES_MAX, ResponseHeader, DeadLetter, HaltCause, JobTask, JournalRow, DeadLetterSelector,
-    DeadLetterCount, DeadLetterState, REASON_BYTES_MAX,
+    DeadLetter, DeadLetterCount, DeadLetterSelector, DeadLetterState, HaltCause, JobTask,
+    JournalRow, REASON_BYTES_MAX, RESPONSE_BYTES_MAX, ResponseHeader,
 };
 use crate::rejection::Message;
 use crate::space::{ReadError, Space};

@@ -8,7 +8,7 @@ use crate::ids::OrgId;
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{DeadLetter, JOBS_KEPT, Job, JobProgress, JobState, JobTask, DeadLetterState};
+use crate::record::{DeadLetter, DeadLetterState, JOBS_KEPT, Job, JobProgress, JobState, JobTask};
 use crate::rejection::Message;
 use crate::space::Space;
 

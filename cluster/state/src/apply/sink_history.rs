@@ -5,7 +5,7 @@ use super::{cursors, version};
 use crate::command::DELIVERY_FROM;
 use crate::keys;
 use crate::query;
-use crate::record::{ATTEMPTS_KEPT, Attempt, Sink, DeliveryFailure};
+use crate::record::{ATTEMPTS_KEPT, Attempt, DeliveryFailure, Sink};
 use crate::space::Space;
 
 /// Clears a sink's failure state after an operator has intervened.

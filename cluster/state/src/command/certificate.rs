@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::ids::{AppId, Hash32, MeshNodeId, OrgId, PublicKey, TokenId};
-use crate::record::{Tier, Attestation};
+use crate::record::{Attestation, Tier};
 
 /// A certificate that the proposer has already signed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, SinkId};
-use crate::record::{ResponseHeader, DeadLetterSelector};
+use crate::record::{DeadLetterSelector, ResponseHeader};
 
 /// Maximum number of entries in one report.
 pub const REPORT_ENTRIES_MAX: usize = 256;

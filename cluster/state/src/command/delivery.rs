@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{OrgId, SinkId};
-use crate::record::{Attempt, HaltCause, DeliveryFailure};
+use crate::record::{Attempt, DeliveryFailure, HaltCause};
 
 /// Records a sink status update.
 ///

@@ -35,8 +35,8 @@ pub use certificate::{
     Entitlement, IssueCertificate, RenewCertificate, RevokeCertificate, SignedCertificate,
 };
 pub use dead_letter::{
-    DiscardDeadLetters, DeadLetterReport, REPORT_ENTRIES_MAX, RedriveDeadLetters, RejectedEvent, SettleDeadLetters,
-    StagedDeadLetter,
+    DeadLetterReport, DiscardDeadLetters, REPORT_ENTRIES_MAX, RedriveDeadLetters, RejectedEvent,
+    SettleDeadLetters, StagedDeadLetter,
 };
 pub use delivery::{ReportSink, SinkUpdate};
 pub use enrollment::{
@@ -70,6 +70,9 @@ pub use version::{
 };
 
 use crate::ids::Hash32;
+
+#[doc(hidden)]
+pub use crate::compat::command::*;
 
 /// Maximum size in bytes of one encoded envelope; the proposer splits a larger payload into staged parts.
 pub const ENVELOPE_BYTES_MAX: usize = 1 << 20;

@@ -3,7 +3,7 @@
 use super::{audit_entry, node_of_key, record, records, token};
 use crate::ids::OrgId;
 use crate::keys;
-use crate::record::{AuditEntry, AuditMark, Certificate, Forwarding, AdmissionBasis, SealedSecret};
+use crate::record::{AdmissionBasis, AuditEntry, AuditMark, Certificate, Forwarding, SealedSecret};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns the number of the entry that a mark points to.

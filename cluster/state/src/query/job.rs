@@ -3,7 +3,7 @@
 use super::{dead_letters, record, records, scan_records, sink};
 use crate::ids::OrgId;
 use crate::keys;
-use crate::record::{DeadLetter, Job, JobProgress, JobState, JobTask, DeadLetterState};
+use crate::record::{DeadLetter, DeadLetterState, Job, JobProgress, JobState, JobTask};
 use crate::space::{ReadError, Reader, Space};
 
 /// Returns a job as it is stored.

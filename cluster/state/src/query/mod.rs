@@ -48,7 +48,7 @@ pub use evidence::{
 pub use formation::{
     active_formations, formation, formations, genesis, mesh_id_owner, peer, peers,
 };
-pub use job::{job, job_progress, jobs, dead_letters_of_job, running_jobs};
+pub use job::{dead_letters_of_job, job, job_progress, jobs, running_jobs};
 pub use journal::{
     JournalBounds, JournaledEvent, journal_bounds, journal_events, journal_organizations,
     journal_row, observed_after, sequence_at,
@@ -62,6 +62,9 @@ pub use sink::{all_sinks, cursor, sink, sink_credentials, sink_history, sinks};
 use crate::codec;
 use crate::keys::KeyRange;
 use crate::space::{ReadError, Reader, Space};
+
+#[doc(hidden)]
+pub use crate::compat::query::*;
 
 /// Reads one record.
 ///

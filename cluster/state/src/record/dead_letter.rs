@@ -107,7 +107,8 @@ impl DeadLetterCount {
     /// Whether another dead letter of this size fits within the limits.
     pub fn has_room(self, bytes: u64) -> bool {
         self.letters == 0
-            || (self.letters < DEAD_LETTERS_MAX && self.bytes.saturating_add(bytes) <= DEAD_LETTER_BYTES_MAX)
+            || (self.letters < DEAD_LETTERS_MAX
+                && self.bytes.saturating_add(bytes) <= DEAD_LETTER_BYTES_MAX)
     }
 }
 

@@ -29,7 +29,7 @@ mod sink;
 pub use approval::{APPROVAL_LIFE_MS, APPROVALS_MAX, Approval, GuardedAction};
 pub use audit::{AuditAction, AuditDetail, AuditEntry, AuditHead, AuditMark};
 pub use certificate::{
-    CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate, AdmissionBasis, REASON_BYTES_MAX,
+    AdmissionBasis, CERTIFICATE_BYTES_MAX, CERTIFICATE_RETENTION_MS, Certificate, REASON_BYTES_MAX,
     Revocation, Tier, permission, renew_after,
 };
 pub use checkpoint::Checkpoint;
@@ -41,10 +41,10 @@ pub use credential::{
     Session, TimedHash,
 };
 pub use dead_letter::{
-    RESPONSE_BYTES_MAX, ResponseHeader, DeadLetter, DEAD_LETTER_BYTES_MAX, DEAD_LETTERS_MAX, DeadLetterSelector,
-    DeadLetterCount, DeadLetterState,
+    DEAD_LETTER_BYTES_MAX, DEAD_LETTERS_MAX, DeadLetter, DeadLetterCount, DeadLetterSelector,
+    DeadLetterState, RESPONSE_BYTES_MAX, ResponseHeader,
 };
-pub use delivery::{ATTEMPTS_KEPT, Attempt, Halt, HaltCause, SinkHistory, DeliveryFailure};
+pub use delivery::{ATTEMPTS_KEPT, Attempt, DeliveryFailure, Halt, HaltCause, SinkHistory};
 pub use divergence::{
     ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
 };
@@ -75,8 +75,8 @@ pub use role::{
     is_plain_name,
 };
 pub use rule::{
-    AdmissionRule, RuleGrant, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,
-    Attestation,
+    AdmissionRule, Attestation, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX,
+    RuleGrant, RuleTerms,
 };
 pub use sealing::{KeyRewrap, NodeKeys};
 pub use secret::SealedSecret;
@@ -84,3 +84,6 @@ pub use sink::{
     CURSOR_RANGES_MAX, Cursor, DeliveryOrder, FILTER_ENTRIES_MAX, SINK_SETTINGS_BYTES_MAX,
     SINK_TEXT_BYTES_MAX, Sink, SinkFilter, SinkKind, SinkStart,
 };
+
+#[doc(hidden)]
+pub use crate::compat::record::*;

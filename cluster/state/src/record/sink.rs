@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::{EventKind, Halt, LastChange, DeadLetterCount, DeliveryFailure};
+use super::{DeadLetterCount, DeliveryFailure, EventKind, Halt, LastChange};
 use crate::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 
 /// Maximum number of acknowledged ranges above the watermark that a cursor holds.

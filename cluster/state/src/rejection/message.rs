@@ -35,7 +35,7 @@ macro_rules! messages {
 
             /// Returns the category of the rejection.
             pub fn kind(&self) -> RejectionKind {
-                match self { $(Self::$name { .. } => RefusalKind::$kind,)* }
+                match self { $(Self::$name { .. } => RejectionKind::$kind,)* }
             }
 
             /// Returns the stable code of the rejection, one of [`code::ALL`].

@@ -4,7 +4,7 @@
 //!   handler ─► Message ─┬─► audit entry          code
 //!                       ├─► idempotency record   since version 8: kind, code, message
 //!                       │                        before:          kind, code, frozen text
-//!                       └─► Refusal              text, rendered after all rows are written
+//!                       └─► Rejection            text, rendered after all rows are written
 //! ```
 //!
 //! Replicas must store identical bytes (INV-10), so stored text could never be reworded. Handlers therefore

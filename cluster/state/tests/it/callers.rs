@@ -237,7 +237,11 @@ fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action(
     };
     let actions = [
         (GuardedAction::DeleteOrganization, make::delete_organization("acme"), "done"),
-        (GuardedAction::ExportCredentials(app_id.clone()), Command::ExportCredentials(export), "done"),
+        (
+            GuardedAction::ExportCredentials(app_id.clone()),
+            Command::ExportCredentials(export),
+            "done",
+        ),
         (
             GuardedAction::EjectNode { app_id, node_id },
             Command::RevokeCertificate(eject),

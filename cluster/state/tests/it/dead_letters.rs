@@ -82,7 +82,8 @@ fn dead_letters_are_rejected_again_delivered_redriven_and_discarded() {
     let left = letters(&cluster);
     assert_eq!(left.iter().map(|letter| letter.sequence).collect::<Vec<_>>(), [2, 3]);
     assert_eq!((left[0].state, left[0].attempts), (DeadLetterState::Refused, 4));
-    let choice = DeadLetterSelector { app_id: Some(app("alpha")), document: Some(doc("b")), ..all() };
+    let choice =
+        DeadLetterSelector { app_id: Some(app("alpha")), document: Some(doc("b")), ..all() };
     assert_eq!(
         cluster.done(make::discard(choice, "the unit is gone")).outcome,
         Outcome::Letters(1)
@@ -140,7 +141,10 @@ fn full_sink_dead_letters_nothing_and_events_missed_while_paused_are_recorded() 
     assert_eq!((cursor(&cluster).acknowledged, cursor(&cluster).missed), (0, Some((1, 6))));
     assert_eq!(cursor(&cluster).by_content_through, Some(9));
     let full = DeadLetterCount { letters: DEAD_LETTERS_MAX, bytes: 1 };
-    assert!(!full.has_room(1) && !DeadLetterCount { letters: 1, bytes: DEAD_LETTER_BYTES_MAX }.has_room(1));
+    assert!(
+        !full.has_room(1)
+            && !DeadLetterCount { letters: 1, bytes: DEAD_LETTER_BYTES_MAX }.has_room(1)
+    );
     let key = peat_gateway_state::keys::sink(&org("acme"), &sink_id("S1"));
     let stored = Cursor { letters: Some(full), ..cursor(&cluster) };
     cluster.rows.0.insert((Space::Cursor, key), peat_gateway_state::codec::encode(&stored));
@@ -157,7 +161,8 @@ fn report() -> DeadLetterReport {
 #[test]
 fn dead_letter_keeps_bounded_headers_of_its_last_response_since_version_7() {
     let header = |bytes| ResponseHeader { name: "via".into(), value: Some("x".repeat(bytes)) };
-    let with = |headers| vec![RejectedEvent { answer_headers: Some(headers), ..refused(1, 1, "no") }];
+    let with =
+        |headers| vec![RejectedEvent { answer_headers: Some(headers), ..refused(1, 1, "no") }];
     let mut cluster = journalled();
     let first = DeadLetterReport { set_aside: with(vec![header(1); 100]), ..report() };
     let again = DeadLetterReport { refused: with([600, 600, 2].map(header).into()), ..report() };

@@ -85,8 +85,10 @@ fn a_sink_that_was_paused_before_the_upgrade_gets_all_documents() {
 fn sink_suspended_at_its_dead_letter_limit_resumes_after_a_discard() {
     let mut cluster = journalled();
     let set_aside = vec![make::refused(1, 1, "no")];
-    cluster
-        .done(make::settle(cluster.fence(), DeadLetterReport { set_aside, ..DeadLetterReport::default() }));
+    cluster.done(make::settle(
+        cluster.fence(),
+        DeadLetterReport { set_aside, ..DeadLetterReport::default() },
+    ));
     let halt = make::report(
         cluster.fence(),
         sink(&cluster).revision,

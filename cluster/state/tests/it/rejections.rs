@@ -13,7 +13,9 @@ use crate::enrollment::rejections as enrollment;
 use crate::support::Cluster;
 use crate::support::make::{self, app, doc, hash, org};
 
-use RefusalKind::{Conflict, Fenced, Invalid, NotFound, PreconditionFailed, TooMany, Unavailable};
+use RejectionKind::{
+    Conflict, Fenced, Invalid, NotFound, PreconditionFailed, TooMany, Unavailable,
+};
 
 /// An expected rejection, given the state from [`prepared`].
 pub(crate) type Case = (&'static str, RejectionKind, Command);

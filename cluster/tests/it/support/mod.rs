@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::config::{StorageLimits, Timing};
 use peat_gateway_cluster::{
-    ClusterConfig, Committed, Consistency, Handle, Leadership, MembershipChanged, MembershipConfig,
-    MembershipError, MembershipCommand, Node, NodeStatus, ProposeError, Role, StartError, View,
-    WriteLimits,
+    ClusterConfig, Committed, Consistency, Handle, Leadership, MembershipChanged,
+    MembershipCommand, MembershipConfig, MembershipError, Node, NodeStatus, ProposeError, Role,
+    StartError, View, WriteLimits,
 };
 use peat_gateway_state::command::{CreateOrganization, InitializeCluster};
 use peat_gateway_state::ids::OrgId;

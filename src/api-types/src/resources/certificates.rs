@@ -1,6 +1,8 @@
 //! API types for certificates and revocations.
 
-use peat_gateway_state::record::{Certificate, AdmissionBasis, Revocation, Tier, Attestation, permission};
+use peat_gateway_state::record::{
+    AdmissionBasis, Attestation, Certificate, Revocation, Tier, permission,
+};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -30,9 +30,10 @@ async fn get_two_person_rule(
     Ids(org): Ids<String>,
     request: ReadRequest<()>,
 ) -> HandlerResult<TwoPersonRule> {
-    Ok(ApiResponse::of(api.service.approvals.two_person_rule(&request.call, &org).await?, |enabled| {
-        TwoPersonRule { enabled }
-    }))
+    Ok(ApiResponse::of(
+        api.service.approvals.two_person_rule(&request.call, &org).await?,
+        |enabled| TwoPersonRule { enabled },
+    ))
 }
 
 /// Enables or disables the two-person rule. Disabling it requires a second person's approval.
@@ -48,8 +49,11 @@ async fn set_two_person_rule(
     Ids(org): Ids<String>,
     request: WriteRequest<Body<TwoPersonRule>>,
 ) -> HandlerResult<TwoPersonRule> {
-    let reply =
-        api.service.approvals.set_two_person_rule(&request.call, &org, request.body.0.enabled).await?;
+    let reply = api
+        .service
+        .approvals
+        .set_two_person_rule(&request.call, &org, request.body.0.enabled)
+        .await?;
     Ok(ApiResponse::of(reply, |enabled| TwoPersonRule { enabled }))
 }
 

@@ -58,11 +58,16 @@ async fn create_session(
 ) -> HandlerResult<SessionView> {
     let reply = api
         .service
-        .sessions.exchange_token(&request.call, bearer(&headers).unwrap_or_default())
+        .sessions
+        .exchange_token(&request.call, bearer(&headers).unwrap_or_default())
         .await?;
     let cookie = cookie::set(&reply.value, &origin);
     let since = Consistency { stale: true, min_index: reply.index, max_staleness: None };
-    let caller = api.service.authenticator.identify(&api.credential(reply.value.clone(), &origin), since).await?;
+    let caller = api
+        .service
+        .authenticator
+        .identify(&api.credential(reply.value.clone(), &origin), since)
+        .await?;
     Ok(ApiResponse::of(reply, |_| session_view(&caller, false))
         .created("/session")
         .with_cookie(&cookie))
@@ -81,8 +86,11 @@ async fn delete_session(
     Extension(origin): Extension<Origin>,
     request: WriteRequest<OptionalBody<SignOutBody>>,
 ) -> HandlerResult<()> {
-    let reply =
-        api.service.sessions.sign_out(&request.call, request.body.0.everywhere == Some(true)).await?;
+    let reply = api
+        .service
+        .sessions
+        .sign_out(&request.call, request.body.0.everywhere == Some(true))
+        .await?;
     Ok(ApiResponse::no_content(reply).with_cookie(&cookie::clear(&origin)))
 }
 

@@ -58,7 +58,8 @@ async fn set_audit_forwarding(
     let (org, credentials) = (path.org_id.as_deref(), credentials.map(sink_credentials));
     let reply = api
         .service
-        .audit_forwarding.set(&request.call, org, settings, credentials, request.expected_revision)
+        .audit_forwarding
+        .set(&request.call, org, settings, credentials, request.expected_revision)
         .await?;
     Ok(respond(reply).secret())
 }

@@ -142,7 +142,10 @@ async fn get_refused_devices(
 ) -> HandlerResult<Vec<AuditEntryView>> {
     let (search, AuditLimitQuery { limit }) = request.parameters;
     let (search, limit) = (parse_search(search)?, page_limit(limit)?);
-    Ok(respond(&uri, api.service.audit.search_rejected_devices(&request.call, &org, search, limit).await?))
+    Ok(respond(
+        &uri,
+        api.service.audit.search_rejected_devices(&request.call, &org, search, limit).await?,
+    ))
 }
 
 /// Streams the matching entries as a file, oldest first. A failure during streaming aborts the connection.

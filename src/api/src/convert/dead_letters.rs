@@ -4,7 +4,7 @@ use peat_gateway_api_types::{AnswerHeaderView, Choice, OpenedLetterView};
 use peat_gateway_control::Error;
 use peat_gateway_control::sinks::dead_letters::DeadLetterWithEvent;
 use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::record::{ResponseHeader, DeadLetterSelector};
+use peat_gateway_state::record::{DeadLetterSelector, ResponseHeader};
 
 use super::journal::event_view;
 

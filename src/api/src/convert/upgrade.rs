@@ -1,7 +1,7 @@
 //! Conversions for upgrades.
 
 use peat_gateway_api_types::{RaisedView, UpgradeView};
-use peat_gateway_cluster::{VersionRaised, Upgrade};
+use peat_gateway_cluster::{Upgrade, VersionRaised};
 
 /// Describes a pending upgrade.
 pub(crate) fn upgrade_view(upgrade: Upgrade) -> UpgradeView {

@@ -10,7 +10,7 @@ use peat_gateway_api_types::query::{SignInMethodsQuery, SignInQuery};
 use peat_gateway_api_types::{ProviderKind, SignInMethod, SignInMethods};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Error;
-use peat_gateway_control::providers::{self, StoredProvider, Destination, TICKET_LIFE_S};
+use peat_gateway_control::providers::{self, Destination, StoredProvider, TICKET_LIFE_S};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -41,8 +41,11 @@ async fn list_sign_in_methods(
     State(api): State<Api>,
     request: ReadRequest<SignInMethodsQuery>,
 ) -> HandlerResult<SignInMethods> {
-    let reply =
-        api.service.sign_in.list_methods(&request.call, request.parameters.org_id.as_deref()).await?;
+    let reply = api
+        .service
+        .sign_in
+        .list_methods(&request.call, request.parameters.org_id.as_deref())
+        .await?;
     let method = |StoredProvider { record, definition }| SignInMethod {
         provider: record.name.to_string(),
         kind: definition.protocol.kind(),

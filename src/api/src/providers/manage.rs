@@ -67,7 +67,8 @@ async fn create_provider(
     let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
     let reply = api
         .service
-        .providers.create(&call, owner.org_id.as_deref(), id, kind, provider_changes(body)?)
+        .providers
+        .create(&call, owner.org_id.as_deref(), id, kind, provider_changes(body)?)
         .await?;
     let base = owner.org_id.map_or_else(|| "/access".to_owned(), |org| format!("/orgs/{org}"));
     let location = format!("{base}/idps/{}", reply.value.record.name.id);
@@ -128,7 +129,8 @@ async fn update_provider(
     Ok(respond(
         &api,
         api.service
-            .providers.update(&call, org, id, provider_changes(body)?, expected_revision)
+            .providers
+            .update(&call, org, id, provider_changes(body)?, expected_revision)
             .await?,
     ))
 }

@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
 use peat_gateway_api_types::{RedeemBody, Redeemed, TerminalBody, TerminalSignIn};
-use peat_gateway_control::providers::{self, PendingSignIn, Destination, NewSession};
+use peat_gateway_control::providers::{self, Destination, NewSession, PendingSignIn};
 use peat_gateway_control::{Error, Kind, Reply};
 use peat_gateway_identity::{DeviceCode, PollResult};
 use utoipa_axum::router::OpenApiRouter;
@@ -50,7 +50,8 @@ async fn begin_terminal_sign_in(
     request: WriteRequest<Body<TerminalBody>>,
 ) -> HandlerResult<TerminalSignIn> {
     let terminal = Destination::Terminal(request.body.0.port);
-    let PendingSignIn { url, state, ticket } = api.service.sign_in.begin(&provider, terminal).await?;
+    let PendingSignIn { url, state, ticket } =
+        api.service.sign_in.begin(&provider, terminal).await?;
     Ok(uncached(&api, TerminalSignIn { url, state, ticket }))
 }
 
@@ -152,5 +153,6 @@ async fn service_provider_metadata(
 
 /// Builds a response for a secret value that doesn't come from the replicated state.
 fn uncached<T>(api: &Api, value: T) -> ApiResponse<T> {
-    ApiResponse::of(Reply { value, index: api.service.status.applied_index() }, |value| value).secret()
+    ApiResponse::of(Reply { value, index: api.service.status.applied_index() }, |value| value)
+        .secret()
 }

@@ -36,7 +36,9 @@ pub(super) async fn simulate_rules(
     };
     let specimen = match (body.claims, body.token, body.assertion, body.certificate) {
         (Some(claims), None, None, None) if is_small(&claims) => SimulationInput::Claims(claims),
-        (None, Some(token), None, None) => SimulationInput::Proof(Proof::Token(token.trim().to_owned())),
+        (None, Some(token), None, None) => {
+            SimulationInput::Proof(Proof::Token(token.trim().to_owned()))
+        }
         (None, None, Some(assertion), None) => SimulationInput::Proof(Proof::Assertion(assertion)),
         (None, None, None, Some(pem)) => {
             SimulationInput::Proof(Proof::Certificate(certificate_chain(&pem)?))

@@ -59,7 +59,8 @@ async fn list_letters(
         from,
         until,
     };
-    let reply = api.service.dead_letters.list(&request.call, (&org, &sink), &choice, after, limit).await?;
+    let reply =
+        api.service.dead_letters.list(&request.call, (&org, &sink), &choice, after, limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
         format!("/orgs/{org}/sinks/{sink}/dead-letters?{repeated}&after={}", last.sequence)
@@ -102,7 +103,8 @@ async fn redrive_letters(
 ) -> HandlerResult<CountView> {
     let Body(RedriveBody { which, dry_run }) = request.body;
     let of = (org.as_str(), sink.as_str());
-    let reply = api.service.dead_letters.redrive(&request.call, of, selection(which)?, dry_run).await?;
+    let reply =
+        api.service.dead_letters.redrive(&request.call, of, selection(which)?, dry_run).await?;
     let job = api.service.jobs.redrive_job_id(&org, &reply).filter(|_| !dry_run);
     Ok(ApiResponse::of(reply, |letters| CountView { letters }).with_job(job))
 }
@@ -122,6 +124,7 @@ async fn discard_letters(
 ) -> HandlerResult<CountView> {
     let Body(DiscardBody { which, reason, dry_run }) = request.body;
     let (of, choice) = ((org.as_str(), sink.as_str()), selection(which)?);
-    let reply = api.service.dead_letters.discard(&request.call, of, choice, reason, dry_run).await?;
+    let reply =
+        api.service.dead_letters.discard(&request.call, of, choice, reason, dry_run).await?;
     Ok(ApiResponse::of(reply, |letters| CountView { letters }))
 }

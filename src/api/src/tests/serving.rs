@@ -58,7 +58,8 @@ async fn a_live_stream_closes_and_rejections_are_audited_when_the_node_drains() 
         reason: None,
         consistency: peat_gateway_cluster::Consistency::default(),
     };
-    let entries = service.audit.search(&call, None, Default::default(), 10).await.unwrap().value.entries;
+    let entries =
+        service.audit.search(&call, None, Default::default(), 10).await.unwrap().value.entries;
     let denial = entries.iter().find(|entry| entry.target == "GET /orgs").unwrap();
     assert_eq!((denial.count, denial.result.as_str()), (3, "unauthenticated"));
     assert_eq!(denial.actor.source, "127.0.0.1");

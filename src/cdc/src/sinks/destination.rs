@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
-use peat_gateway_state::record::{ResponseHeader, JournalEvent};
+use peat_gateway_state::record::{JournalEvent, ResponseHeader};
 use thiserror::Error;
 
 /// Timeout for connecting to a server, including DNS resolution and the TLS handshake.

@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::record::{
-    DeliveryOrder, HaltCause, DEAD_LETTERS_MAX, DeadLetterState, Sink, SinkKind, DeliveryFailure,
+    DEAD_LETTERS_MAX, DeadLetterState, DeliveryFailure, DeliveryOrder, HaltCause, Sink, SinkKind,
 };
 
 use super::{MemoryJournal, Run, Scripted, eventually};
@@ -55,7 +55,7 @@ async fn wait_for_dead_letters(journal: &MemoryJournal, expected: &[(u64, DeadLe
 
 #[tokio::test]
 async fn later_events_are_blocked_by_a_rejected_one_and_follow_it_in_order() {
-    use LetterState::{Due, Refused};
+    use DeadLetterState::{Due, Refused};
     let (journal, sink) = journal();
     let (scripted, switch) = failing_while_set(FailureClass::Rejected);
     journal.append(&documents(&["a", "bad", "b", "bad", "a"]));
@@ -148,7 +148,8 @@ async fn dead_letters_survive_failed_reports_to_the_cluster() {
     journal.state.lock().unwrap().commit_failures = 2;
     journal.append(&documents(&["bad", "a", "bad"]));
     let run = Run::start(&journal, &sink, scripted as _);
-    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Refused), (3, DeadLetterState::Due)]).await;
+    wait_for_dead_letters(&journal, &[(1, DeadLetterState::Refused), (3, DeadLetterState::Due)])
+        .await;
     run.stop().await;
 }
 

@@ -9,8 +9,8 @@ use peat_gateway_state::command::{CursorAdvance, DeadLetterReport, SinkUpdate};
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
-    CURSOR_RANGES_MAX, Cursor, DeadLetter, EventKind, JournalEvent, DeadLetterState, Sink, SinkFilter,
-    SinkKind, event_id,
+    CURSOR_RANGES_MAX, Cursor, DeadLetter, DeadLetterState, EventKind, JournalEvent, Sink,
+    SinkFilter, SinkKind, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};

@@ -70,7 +70,8 @@ impl<J: Journal> Worker<J> {
         };
         // Log at exponentially growing intervals, so that a long outage doesn't flood the log.
         if failures.is_power_of_two() {
-            let (org, sink, class) = (&self.sink.org_id, &self.sink.sink_id, failure.class.as_str());
+            let (org, sink, class) =
+                (&self.sink.org_id, &self.sink.sink_id, failure.class.as_str());
             tracing::warn!(
                 %org, %sink, sequence, %event_id, class, failures, ?delay, %failure,
                 "delivery failed; retrying"

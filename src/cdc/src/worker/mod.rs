@@ -19,7 +19,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway_cluster::Changes;
 #[cfg(feature = "mutants")]
-use peat_gateway_cluster::bugs::{Bug, planted};
+use peat_gateway_cluster::bugs::{Bug, is_injected};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::CursorAdvance;
 use peat_gateway_state::record::{Cursor, DeadLetter, HaltCause, Sink};
@@ -268,7 +268,7 @@ impl<J: Journal> Worker<J> {
             let Some((lane, batch)) = self.lanes.next_attempt() else { return };
             self.metrics.in_flight.add(count(batch.len()));
             #[cfg(feature = "mutants")]
-            if planted(Bug::CursorBeforeDelivery) {
+            if is_injected(Bug::CursorBeforeDelivery) {
                 batch.iter().for_each(|delivery| self.progress.acknowledge(delivery.sequence));
                 self.schedule_submit();
             }
@@ -286,7 +286,7 @@ impl<J: Journal> Worker<J> {
         self.metrics.in_flight.sub(count(batch.len()));
         #[cfg(feature = "mutants")]
         let result = match result {
-            Err(_) if planted(Bug::RefusalAsDelivery) => Ok(Receipt::default()),
+            Err(_) if is_injected(Bug::RefusalAsDelivery) => Ok(Receipt::default()),
             result => result,
         };
         match result {

@@ -118,7 +118,10 @@ async fn only_provider(client: &Client, org: Option<&str>) -> Result<String, Fai
         )),
         several => Err(Failure::new(
             Exit::Usage,
-            format!("specify one of these with --provider: {}", replace_invisible(&several.join(", "))),
+            format!(
+                "specify one of these with --provider: {}",
+                replace_invisible(&several.join(", "))
+            ),
         )),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use peat_gateway_cluster::backup::{Backup, Inspection, RestoreOutcome, NewCluster};
+use peat_gateway_cluster::backup::{Backup, Inspection, NewCluster, RestoreOutcome};
 use serde_json::{Value, json};
 
 use crate::output::{self, Column, Format};

@@ -14,6 +14,9 @@ use super::{Listing, Purpose, Secret};
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, unexpected};
 
+#[doc(hidden)]
+pub use crate::compat::names::access_api_tokens::*;
+
 const DAY_MS: u64 = 86_400_000;
 /// Allowed lifetimes of a secret, in ms.
 const VALIDITY_MS: RangeInclusive<u64> = 1000..=365 * DAY_MS;

@@ -16,6 +16,9 @@ use crate::formation_ref::FormationRef;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, existing_organization, unexpected};
 
+#[doc(hidden)]
+pub use crate::compat::names::access_roles::*;
+
 /// An access check: whether a person would be allowed to perform an operation.
 #[derive(Debug)]
 pub struct AccessCheck {
@@ -85,7 +88,7 @@ impl Roles {
         authorize_grant(call, &grant)?;
         grant
             .validate(Some(&grantee.provider), &grantee.name)
-            .map_err(|why| Error::field(code::INVALID_GRANT, "/role", why))?;
+            .map_err(|why| Error::field(code::INVALID_GRANT, "/role", why.to_string()))?;
         let snapshot = self.store.read(call).await?;
         provider(snapshot.reader(), &grantee.provider)?;
         match (grant.org_id.clone(), grant.app_id.clone()) {

@@ -3,7 +3,7 @@
 pub use peat_gateway_api_types::DeviceAdmission;
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_state::ids::MeshNodeId;
-use peat_gateway_state::record::{AuditAction, AuditEntry, AuditMark, Certificate, AdmissionBasis};
+use peat_gateway_state::record::{AdmissionBasis, AuditAction, AuditEntry, AuditMark, Certificate};
 use peat_gateway_state::{Reader, query};
 
 use super::{Audit, Chain, readable_chain};

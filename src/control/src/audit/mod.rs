@@ -56,7 +56,10 @@ impl Audit {
         let entry = query::audit_entry(snapshot.reader(), org.as_ref(), number)?
             .filter(|_| number >= first);
         let entry = entry.ok_or_else(|| Error::not_found("audit entry", &number.to_string()))?;
-        Ok(Reply { value: AuditEntryView::from_entry(org.as_ref(), entry), index: snapshot.index() })
+        Ok(Reply {
+            value: AuditEntryView::from_entry(org.as_ref(), entry),
+            index: snapshot.index(),
+        })
     }
 
     /// Returns a chain's bounds and its newest checkpoint.

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::{JobKind, JobView, Vitals};
-use peat_gateway_cluster::{MembershipChanged, MembershipCommand, NodeHealth, NodeStatus, VersionRaised};
+use peat_gateway_cluster::{
+    MembershipChanged, MembershipCommand, NodeHealth, NodeStatus, VersionRaised,
+};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::UpdateSettings;
 use peat_gateway_state::ids::NodeId;

@@ -11,7 +11,7 @@ use peat_gateway_state::record::{
 use crate::enrollment::Applicant;
 use crate::enrollment::admission::Admission;
 use crate::enrollment::certificates::{NewCertificate, Renewal, RevocationRequest};
-use crate::enrollment::inbox::InboxEntry;
+use crate::enrollment::inbox::InboxRequest;
 use crate::enrollment::proof::Proof;
 use crate::enrollment::requests::Approval;
 use crate::enrollment::rules::{Rule, Simulation, SimulationInput};
@@ -43,9 +43,9 @@ delegate! {
         -> Result<Option<Certificate>, Error> = gateway_certificates.get;
     certify_itself(org: &str, app: &str, key: PublicKey, actor: Actor)
         -> Result<Certificate, Error> = gateway_certificates.get_or_issue;
-    inbox(call: &Call, reach: Scope, state: Option<RequestState>, after: PageCursor, limit: usize)
-        -> Result<Reply<Page<InboxEntry>>, Error> = inbox.list;
-    inbox_counts(call: &Call, reach: Scope) -> Result<Reply<InboxCounts>, Error> = inbox.count;
+    inbox(call: &Call, scope: Scope, state: Option<RequestState>, after: PageCursor, limit: usize)
+        -> Result<Reply<Page<InboxRequest>>, Error> = inbox.list;
+    inbox_counts(call: &Call, scope: Scope) -> Result<Reply<InboxCounts>, Error> = inbox.count;
     enrollment_requests(call: &Call, org: &str, app: &str, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<EnrollmentRequest>>, Error> = enrollment_requests.list;
     approve_enrollment(call: &Call, org: &str, app: &str, key: &str, approval: Approval)

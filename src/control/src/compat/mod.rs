@@ -24,16 +24,22 @@ mod access;
 mod audit;
 mod cluster;
 mod enrollment;
+pub(crate) mod names;
 mod organizations;
 mod providers;
 
 use peat_gateway_api_types as api_types;
+use peat_gateway_state::record::EnrollmentSettings;
 use tokio_util::sync::CancellationToken;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::Service;
+use crate::access::Tokens;
+use crate::backup::BackupControl;
+use crate::formations::EnrollmentChanges;
 use crate::limits::Capacity;
+use crate::notices::Notices;
 use crate::sinks::status::SinkStatus;
 
 impl Service {
@@ -77,5 +83,33 @@ impl PartialSchema for SinkStatus {
 impl ToSchema for SinkStatus {
     fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
         api_types::SinkStatus::schemas(schemas);
+    }
+}
+
+#[doc(hidden)]
+impl Tokens {
+    pub fn contain(&self, presented: &str) -> bool {
+        self.contains(presented)
+    }
+}
+
+#[doc(hidden)]
+impl BackupControl {
+    pub fn order(&self) {
+        self.request()
+    }
+}
+
+#[doc(hidden)]
+impl EnrollmentChanges {
+    pub fn over_default(self) -> EnrollmentSettings {
+        self.apply_to_defaults()
+    }
+}
+
+#[doc(hidden)]
+impl Notices {
+    pub fn note(&self, name: &'static str, problem: Option<String>) -> bool {
+        self.set(name, problem)
     }
 }

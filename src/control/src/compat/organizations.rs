@@ -8,7 +8,7 @@ use peat_gateway_cdc::sinks::credentials::SecretText;
 use peat_gateway_state::command::QuotaChanges;
 use peat_gateway_state::ids::PublicKey;
 use peat_gateway_state::record::{
-    Attempt, DeadLetter, Formation, DeadLetterSelector, Organization, Sink,
+    Attempt, DeadLetter, DeadLetterSelector, Formation, Organization, Sink,
 };
 
 use crate::disconnections::Action;
@@ -18,8 +18,8 @@ use crate::formations::{FormationChanges, MeshCredentials, NewFormation, SharedK
 use crate::journal::{Follower, Tail};
 use crate::mesh_address::MeshAddresses;
 use crate::presence::{Device, DeviceFilter, KnownPeer};
-use crate::scope::{PageCursor, Scope};
 use crate::removal::Part;
+use crate::scope::{PageCursor, Scope};
 use crate::sinks::dead_letters::DeadLetterWithEvent;
 use crate::sinks::status::{Progress, SinkStatus};
 use crate::sinks::{NewSink, Seek, SinkChanges, WrittenSink};
@@ -28,7 +28,7 @@ use crate::{Call, Error, Page, Reply, Service};
 
 delegate! {
     async:
-    completeness(call: &Call, reach: Scope, after: Option<&str>, limit: usize)
+    completeness(call: &Call, scope: Scope, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<FormationCompleteness>>, Error> = completeness.list;
     refresh_completeness() -> Result<Vec<FormationCompleteness>, Error> = completeness.refresh;
     affected_devices(call: &Call, formation: (&str, &str), action: Action)
@@ -44,7 +44,7 @@ delegate! {
         -> Result<Reply<DocumentCounts>, Error> = documents.count;
     document(call: &Call, org: &str, app: &str, key: &str, reading: ReadOptions)
         -> Result<Reply<DocumentView>, Error> = documents.get;
-    flow(call: &Call, reach: Scope, since: u64, after: Option<&str>, limit: usize)
+    flow(call: &Call, scope: Scope, since: u64, after: Option<&str>, limit: usize)
         -> Result<Reply<Page<FlowSeries>>, Error> = flow.list;
     mesh_credentials(call: &Call, org: &str, app: &str)
         -> Result<Reply<MeshCredentials>, Error> = formations.export_credentials;
@@ -83,7 +83,7 @@ delegate! {
         -> Result<Reply<()>, Error> = organizations.delete;
     peers(call: &Call, formation: (&str, &str), after: Option<String>, limit: usize)
         -> Result<Reply<Page<KnownPeer>>, Error> = presence.list_peers;
-    devices(call: &Call, reach: Scope, filter: DeviceFilter, after: PageCursor, limit: usize)
+    devices(call: &Call, scope: Scope, filter: DeviceFilter, after: PageCursor, limit: usize)
         -> Result<Reply<Page<Device>>, Error> = presence.list_devices;
     removal(call: &Call, org: &str, part: Part, expected_revision: Option<u64>)
         -> Result<Reply<DeletionPreview>, Error> = deletions.preview;
@@ -122,7 +122,7 @@ delegate! {
     test_new_sink(call: &Call, org: &str, new: NewSink)
         -> Result<Reply<Attempt>, Error> = sinks.test_new;
     usage(call: &Call, org: &str) -> Result<Reply<Usage>, Error> = quotas.usage;
-    watch(call: Call, reach: Scope, topics: Vec<Topic>, after: Option<u64>)
+    watch(call: Call, scope: Scope, topics: Vec<Topic>, after: Option<u64>)
         -> Result<Reply<Watcher>, Error> = watches.start;
 }
 

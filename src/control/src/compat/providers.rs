@@ -6,8 +6,8 @@ use peat_gateway_state::ids::{OrgId, ScopedId};
 use rustls::pki_types::CertificateDer;
 
 use crate::providers::{
-    ProviderResponse, PendingSignIn, Changes, StoredProvider, Destination, DeviceProviders, NewSession, Proof, ProviderKind,
-    VerifiedIdentity,
+    Changes, Destination, DeviceProviders, NewSession, PendingSignIn, Proof, ProviderKind,
+    ProviderResponse, StoredProvider, VerifiedIdentity,
 };
 use crate::{Call, Caller, Error, Reply, Service};
 

@@ -17,7 +17,7 @@ use super::attempts::DeviceRequest;
 use super::authority::{CertificateSpec, EncryptedGenesis, Mesh};
 use super::proof::{Claim, Proof, Purpose};
 use super::tokens::{token_rejected, usable_token};
-use super::{Applicant, Enrollment, Evidence, FormationRef, check_new_name, node_id, attestation};
+use super::{Applicant, Enrollment, Evidence, FormationRef, attestation, check_new_name, node_id};
 use crate::{Error, Kind, Reply, Snapshot, unexpected};
 
 /// A device's tier unless a token or an operator sets another.

@@ -13,7 +13,7 @@ use peat_gateway_state::command::Entitlement;
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
-use peat_gateway_state::record::{RuleGrant, EnrollmentPolicy, Formation, Attestation};
+use peat_gateway_state::record::{Attestation, EnrollmentPolicy, Formation, RuleGrant};
 use rustls::pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 
@@ -21,6 +21,9 @@ use super::rule_set::RuleInput;
 use super::{Applicant, Enrollment, Evidence, FormationRef, ProviderCredentials, tokens};
 use crate::providers::{DeviceProviders, Proof, VerifiedIdentity};
 use crate::{Error, Kind, Reply, Snapshot};
+
+#[doc(hidden)]
+pub use crate::compat::names::enrollment_attestation::*;
 
 /// Returns whether an applicant presents a credential that only an identity provider could have issued.
 pub(super) fn has_provider_credential(applicant: &Applicant) -> bool {

@@ -21,6 +21,9 @@ use crate::store::Store;
 use crate::unit_checks::check_validity;
 use crate::{Call, Error, Page, Reply, unexpected};
 
+#[doc(hidden)]
+pub use crate::compat::names::enrollment_certificates::*;
+
 /// An operator's request to certify a key.
 #[derive(Clone, Debug)]
 pub struct NewCertificate {

@@ -11,8 +11,11 @@ use crate::scope::{PageCursor, Scope};
 use crate::store::Store;
 use crate::{Call, Error, Operation, Page, Reply};
 
+#[doc(hidden)]
+pub use crate::compat::names::enrollment_inbox::*;
+
 /// An enrollment request with its organization and formation.
-pub type InboxEntry = (OrgId, AppId, EnrollmentRequest);
+pub type InboxRequest = (OrgId, AppId, EnrollmentRequest);
 
 /// Lists and counts enrollment requests across formations.
 #[derive(Clone)]
@@ -32,12 +35,12 @@ impl Inbox {
     pub async fn list(
         &self,
         call: &Call,
-        reach: Scope,
+        scope: Scope,
         state: Option<RequestState>,
         after: PageCursor,
         limit: usize,
-    ) -> Result<Reply<Page<InboxEntry>>, Error> {
-        reach.authorize(&call.caller, Operation::ReadEnrollment)?;
+    ) -> Result<Reply<Page<InboxRequest>>, Error> {
+        scope.authorize(&call.caller, Operation::ReadEnrollment)?;
         self.store
             .read_blocking(call, move |reader, caller| {
                 let is_wanted = |request: &EnrollmentRequest| {
@@ -46,7 +49,7 @@ impl Inbox {
                     })
                 };
                 let mut found = Vec::new();
-                for formation in reach.formations(reader, caller, Operation::ReadEnrollment)? {
+                for formation in scope.formations(reader, caller, Operation::ReadEnrollment)? {
                     let Formation { org_id, app_id, .. } = &formation;
                     let order = (org_id, app_id).cmp(&(&after.org, &after.app));
                     if order.is_ge() && found.len() <= limit {
@@ -67,12 +70,12 @@ impl Inbox {
     ///
     /// # Errors
     /// The caller isn't allowed to read any enrollment request in the requested scope.
-    pub async fn count(&self, call: &Call, reach: Scope) -> Result<Reply<InboxCounts>, Error> {
-        reach.authorize(&call.caller, Operation::ReadEnrollment)?;
+    pub async fn count(&self, call: &Call, scope: Scope) -> Result<Reply<InboxCounts>, Error> {
+        scope.authorize(&call.caller, Operation::ReadEnrollment)?;
         self.store
             .read_blocking(call, move |reader, caller| {
                 let mut counts = InboxCounts::default();
-                for formation in reach.formations(reader, caller, Operation::ReadEnrollment)? {
+                for formation in scope.formations(reader, caller, Operation::ReadEnrollment)? {
                     let all = requests(reader, &formation, None)?;
                     if all.is_empty() && formation.enrollment_policy != EnrollmentPolicy::Strict {
                         continue;

@@ -23,6 +23,7 @@
 pub mod admission;
 mod applicant;
 mod attempts;
+pub mod attestation;
 mod authority;
 pub mod certificates;
 mod gateway_certificate;
@@ -33,7 +34,6 @@ mod rule_set;
 pub mod rules;
 pub mod tokens;
 mod validity;
-pub mod attestation;
 
 use std::sync::Arc;
 
@@ -54,6 +54,9 @@ use super::cpu_pool::CpuPool;
 use super::formation_ref::FormationRef;
 use super::providers::Providers;
 use super::store::Store;
+
+#[doc(hidden)]
+pub use crate::compat::names::enrollment::*;
 
 /// Handles the requests of devices: enrollment and renewal.
 #[derive(Clone)]

@@ -179,7 +179,11 @@ fn certificate_of_earlier_attempt(
     let kept =
         query::idempotency_record(snapshot.reader(), &call.actor().principal, &idempotency.key)?;
     let kept = kept.filter(|kept| kept.request_digest == idempotency.request_digest);
-    match kept.map(|kept| codec::decode_exact(&kept.outcome)).transpose().map_err(Error::internal)? {
+    match kept
+        .map(|kept| codec::decode_exact(&kept.outcome))
+        .transpose()
+        .map_err(Error::internal)?
+    {
         Some(Outcome::Certificate(certificate)) => Ok(Some(*certificate)),
         _ => Ok(None),
     }

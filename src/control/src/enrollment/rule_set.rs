@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 pub use peat_gateway_api_types::RuleVerdict as Verdict;
 use peat_gateway_identity::Claims;
-use peat_gateway_identity::rules::{Condition, Truth, RuleCondition};
+use peat_gateway_identity::rules::{Condition, RuleCondition, Truth};
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::AdmissionRule;

@@ -18,6 +18,9 @@ use crate::store::Store;
 use crate::unit_checks::check_validity;
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
 
+#[doc(hidden)]
+pub use crate::compat::names::enrollment_rules::*;
+
 /// The input of a simulation of admission rules.
 pub enum SimulationInput {
     /// Unverified claims.

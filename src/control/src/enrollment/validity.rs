@@ -4,7 +4,7 @@
 //! rule (for example, an hour) to the formation's default (for example, a month).
 
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Certificate, Formation, AdmissionBasis};
+use peat_gateway_state::record::{AdmissionBasis, Certificate, Formation};
 
 use super::authority::BACKDATED_MS;
 use crate::unit_checks::VALIDITY_MS;
@@ -24,11 +24,15 @@ pub(super) fn of_renewal(
     Ok(match &current.grounds {
         AdmissionBasis::Open => default_ms,
         AdmissionBasis::Provider(_) => own_ms,
-        AdmissionBasis::Token(id) => match query::token(snapshot.reader(), &formation.org_id, id)? {
-            Some(token) if token.certificate_validity_ms.is_none() => default_ms,
-            _ => shorter_ms,
-        },
+        AdmissionBasis::Token(id) => {
+            match query::token(snapshot.reader(), &formation.org_id, id)? {
+                Some(token) if token.certificate_validity_ms.is_none() => default_ms,
+                _ => shorter_ms,
+            }
+        }
         // The record doesn't show whether the lifetime was set explicitly or was the formation's default.
-        AdmissionBasis::Request | AdmissionBasis::Operator | AdmissionBasis::Delegate(_) => shorter_ms,
+        AdmissionBasis::Request | AdmissionBasis::Operator | AdmissionBasis::Delegate(_) => {
+            shorter_ms
+        }
     })
 }

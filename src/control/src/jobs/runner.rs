@@ -59,7 +59,9 @@ impl Jobs {
         let (mut is_saving, mut can_save) = (false, false);
         let mut failure =
             "no responding node is configured to save backups: set PEAT_BACKUP_DIR".to_owned();
-        for member in self.nodes.query_all::<Option<BackupStatus>>(MemberQuery::Backups).await?.value {
+        for member in
+            self.nodes.query_all::<Option<BackupStatus>>(MemberQuery::Backups).await?.value
+        {
             let Ok(Some(status)) = member.answer else { continue };
             if let Some(saved) = status.snapshots.iter().find(|saved| saved.index >= job.index) {
                 return Ok(finished(1, Ok(format!("{} saved {}", member.name, saved.name))));

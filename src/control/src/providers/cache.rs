@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
 use super::verifier::CredentialVerifier;
-use super::{StoredProvider, ProviderKind, Providers, UsedFor};
+use super::{ProviderKind, Providers, StoredProvider, UsedFor};
 use crate::{Error, Kind, Snapshot, seal_domain};
 
 /// Maximum number of cached providers per node. When full, an arbitrary entry is evicted and rebuilt on demand.

@@ -10,7 +10,7 @@ use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Grant, Grantee, Role};
 use peat_gateway_state::{Actor, Envelope, query};
 
-use super::{Definition, StoredProvider, Protocol, Providers, UsedFor};
+use super::{Definition, Protocol, Providers, StoredProvider, UsedFor};
 use crate::Error;
 
 /// The configured provider's ID.
@@ -49,7 +49,8 @@ impl Providers {
 
     async fn reconcile(&self, name: &ScopedId) -> Result<(), Error> {
         let snapshot = self.store.read_linearizable(0).await?;
-        let stored = query::scoped(snapshot.reader(), name)?.map(StoredProvider::read).transpose()?;
+        let stored =
+            query::scoped(snapshot.reader(), name)?.map(StoredProvider::read).transpose()?;
         let bindings = query::bindings_at(snapshot.reader(), name)?;
         drop(snapshot);
         let put = self.configured_put(name, stored).await?;

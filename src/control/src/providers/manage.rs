@@ -11,7 +11,7 @@ use super::cache::secret_binding;
 use super::definition::invalid;
 use super::verifier::CredentialVerifier;
 use super::{
-    Changes, Definition, StoredProvider, Protocol, ProviderKind, Providers, UsedFor, no_provider,
+    Changes, Definition, Protocol, ProviderKind, Providers, StoredProvider, UsedFor, no_provider,
 };
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, existing_organization, org_id, unexpected};
@@ -211,7 +211,8 @@ impl Providers {
         name: &ScopedId,
     ) -> Result<Option<StoredProvider>, Error> {
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
-        let found = query::scoped(snapshot.reader(), name)?.map(StoredProvider::read).transpose()?;
+        let found =
+            query::scoped(snapshot.reader(), name)?.map(StoredProvider::read).transpose()?;
         if found.as_ref().is_some_and(|found| found.definition.from_configuration) {
             let detail = "this provider is defined in the nodes' configuration: change the PEAT_OIDC_ settings there";
             return Err(Error::new(Kind::Conflict, "from_configuration", detail));

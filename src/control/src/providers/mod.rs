@@ -29,8 +29,8 @@ use peat_gateway_state::ids::ScopedId;
 use cache::Cache;
 pub use configured::Configured;
 pub use credentials::{DeviceProviders, Proof, VerifiedIdentity};
-pub use definition::{Changes, Definition, StoredProvider, Protocol, ProviderKind, UsedFor};
-pub use sign_in::{ProviderResponse, PendingSignIn, NewSession, SignIn};
+pub use definition::{Changes, Definition, Protocol, ProviderKind, StoredProvider, UsedFor};
+pub use sign_in::{NewSession, PendingSignIn, ProviderResponse, SignIn};
 pub use ticket::{Destination, TICKET_LIFE_S};
 
 use super::access::Authenticator;
@@ -38,6 +38,9 @@ use super::cpu_pool::CpuPool;
 use super::enrollment::GenesisCache;
 use super::store::Store;
 use super::{Error, Kind};
+
+#[doc(hidden)]
+pub use crate::compat::names::providers::*;
 
 /// The part of the node's configuration that concerns identity providers.
 #[derive(Clone, Debug, Default)]

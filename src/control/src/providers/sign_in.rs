@@ -18,8 +18,8 @@ use rustls::pki_types::CertificateDer;
 use super::cache::CachedProvider;
 use super::ticket::Ticket;
 use super::{
-    StoredProvider, Destination, Proof, ProviderKind, Providers, UsedFor, VerifiedIdentity, credential_rejected,
-    no_provider,
+    Destination, Proof, ProviderKind, Providers, StoredProvider, UsedFor, VerifiedIdentity,
+    credential_rejected, no_provider,
 };
 use crate::access::Secret;
 use crate::access::sessions::Sessions;
@@ -114,7 +114,11 @@ impl SignIn {
     }
 
     /// Starts a sign-in on the provider's own page. Nothing is stored.
-    pub async fn begin(&self, provider: &str, destination: Destination) -> Result<PendingSignIn, Error> {
+    pub async fn begin(
+        &self,
+        provider: &str,
+        destination: Destination,
+    ) -> Result<PendingSignIn, Error> {
         let provider = self.people_provider(provider).await?;
         let ticket = Ticket::new(destination, unix_ms())?;
         let attempt = ticket.attempt(self.providers.url("callback", provider.name()));
@@ -143,8 +147,9 @@ impl SignIn {
         }
         let identity = self.providers.verifier(&provider).await?.finish(attempt, response).await?;
         let proof = TimedHash { hash: Hash32(identity.proof_hash), until: identity.valid_until_ms };
-        let opened =
-            self.create_session(call, VerifiedIdentity::by(&provider, identity), Some(proof)).await?;
+        let opened = self
+            .create_session(call, VerifiedIdentity::by(&provider, identity), Some(proof))
+            .await?;
         Ok((opened, ticket.destination))
     }
 

@@ -20,7 +20,7 @@ use peat_gateway_identity::{DeviceCode, Finding, Identity, PollResult, certifica
 use peat_gateway_state::ids::ScopedId;
 use zeroize::Zeroizing;
 
-use super::{ProviderResponse, Proof, Protocol, Providers};
+use super::{Proof, Protocol, ProviderResponse, Providers};
 use crate::{Error, Kind};
 
 /// Verifies one provider's credentials.

@@ -2,7 +2,7 @@
 
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{
-    Invalid, NodeSettings, SinkType, validate_credentials, generate_signing_secret,
+    Invalid, NodeSettings, SinkType, generate_signing_secret, validate_credentials,
 };
 use peat_gateway_keys::SecretKind;
 use peat_gateway_state::command::DELIVERY_FROM;
@@ -205,8 +205,9 @@ pub(crate) fn complete(
         && credentials.signing_secrets.is_empty()
     {
         if old_secrets.is_empty() {
-            generated =
-                Some(generate_signing_secret().map_err(|error| Error::internal(error.to_string()))?);
+            generated = Some(
+                generate_signing_secret().map_err(|error| Error::internal(error.to_string()))?,
+            );
         }
         credentials.signing_secrets = old_secrets.into_iter().chain(generated.clone()).collect();
     }

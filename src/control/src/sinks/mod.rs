@@ -1,8 +1,8 @@
 //! Sink management. A sink's credentials are encrypted before they are proposed, and are never shown again.
 
+pub mod dead_letters;
 pub(super) mod encryption;
 mod filter;
-pub mod dead_letters;
 pub mod status;
 mod test_delivery;
 
@@ -24,6 +24,9 @@ use crate::audit::accesses::AccessLog;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, Snapshot, org_id, unexpected};
 use encryption::{checked_type, complete};
+
+#[doc(hidden)]
+pub use crate::compat::names::sinks::*;
 
 /// The request to create a sink.
 #[derive(Clone, Debug)]
@@ -281,7 +284,8 @@ impl Sinks {
 /// Validates a sink's name and trims surrounding whitespace.
 fn checked_name(given: Option<String>) -> Result<Option<String>, Error> {
     let Some(name) = given.as_deref().map(str::trim) else { return Ok(None) };
-    if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_invisible(one)) {
+    if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_invisible(one))
+    {
         let detail = format!(
             "a sink's name must have at most {NAME_BYTES_MAX} bytes and no invisible characters"
         );

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use peat_gateway_api_types::{self as api_types, SinkState};
 use peat_gateway_cdc::attempt_log::FAILING_MS_MAX;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::record::{Attempt, Cursor, HaltCause, DeadLetterState, Sink};
+use peat_gateway_state::record::{Attempt, Cursor, DeadLetterState, HaltCause, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use serde::Serialize;
 

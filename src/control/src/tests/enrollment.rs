@@ -11,7 +11,7 @@ use peat_gateway_mesh::bundle::CertificateBundle;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_state::Space;
 use peat_gateway_state::ids::PublicKey;
-use peat_gateway_state::record::{EnrollmentPolicy, AdmissionBasis, Tier, permission};
+use peat_gateway_state::record::{AdmissionBasis, EnrollmentPolicy, Tier, permission};
 use zeroize::Zeroizing;
 
 use super::*;

@@ -21,14 +21,17 @@ use serde::Deserialize;
 
 use super::access::Authenticator;
 use super::flow::{EventFlow, Flow, Flows};
-use super::scope::Scope;
 use super::restored::{Restore, Restored};
+use super::scope::Scope;
 use super::status::{ClusterStatus, Status};
 use super::store::Store;
 use super::{Call, Error, Kind, Operation, Reply};
 use feed::Feed;
 pub use peat_gateway_api_types::ChangedPath;
 pub use watcher::Watcher;
+
+#[doc(hidden)]
+pub use crate::compat::names::watch::*;
 
 /// Changes within this interval are batched into one message.
 const CHANGES_INTERVAL: Duration = Duration::from_millis(200);
@@ -121,12 +124,12 @@ impl Watches {
     pub async fn start(
         &self,
         call: Call,
-        reach: Scope,
+        scope: Scope,
         topics: Vec<Topic>,
         after: Option<u64>,
     ) -> Result<Reply<Watcher>, Error> {
-        if reach.org.is_some() {
-            reach.authorize(&call.caller, Operation::ReadOrganization)?;
+        if scope.org.is_some() {
+            scope.authorize(&call.caller, Operation::ReadOrganization)?;
         }
         drop(self.store.read_since(call.consistency.min_index).await?);
         let watches = self.clone();
@@ -137,7 +140,7 @@ impl Watches {
         let value = Watcher {
             watches: self.clone(),
             call: Mutex::new(call),
-            reach,
+            scope,
             topics,
             feed,
             position: position.into(),

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::feed::{Feed, Round};
-use super::{CHANGES_INTERVAL, ChangedPath, WatchEvent, Topic, Watches};
+use super::{CHANGES_INTERVAL, ChangedPath, Topic, WatchEvent, Watches};
 use crate::access::{Operation, Resource};
 use crate::flow::Flow;
 use crate::scope::Scope;
@@ -37,7 +37,7 @@ type UpdateSender = mpsc::Sender<(u64, WatchEvent)>;
 pub struct Watcher {
     pub(super) watches: Watches,
     pub(super) call: Mutex<Call>,
-    pub(super) reach: Scope,
+    pub(super) scope: Scope,
     pub(super) topics: Vec<Topic>,
     pub(super) feed: Arc<Mutex<Feed>>,
     pub(super) position: AtomicU64,
@@ -77,7 +77,8 @@ impl Watcher {
             let differs = now.grants().ne(before.grants());
             self.call.lock().unwrap_or_else(PoisonError::into_inner).caller = now;
             if differs {
-                send(sender, self.position(), WatchEvent::Reset("your permissions changed")).await?;
+                send(sender, self.position(), WatchEvent::Reset("your permissions changed"))
+                    .await?;
             }
         }
     }
@@ -113,7 +114,7 @@ impl Watcher {
         let mut named = HashSet::new();
         let notices = rounds.iter().flat_map(|round| round.iter());
         notices
-            .filter(|notice| self.reach.is_visible(&caller, notice.operation, notice.resource()))
+            .filter(|notice| self.scope.is_visible(&caller, notice.operation, notice.resource()))
             .map(|notice| &notice.change)
             .filter(|&change| {
                 change.deleted || named.insert((&change.path, change.revision, change.below))
@@ -129,7 +130,7 @@ impl Watcher {
             let visible = flows
                 .iter()
                 .filter(|(org, _)| {
-                    self.reach.is_visible(
+                    self.scope.is_visible(
                         &caller,
                         Operation::ReadSink,
                         Resource::Organization(org.as_str()),

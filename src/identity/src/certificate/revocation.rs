@@ -233,7 +233,8 @@ impl Sources {
                 Finding::failed(format!("{name} is out of date: get a newer one"))
             }
         };
-        let failed = |url: &str, why: String| Finding::failed(format!("failed to query {url}: {why}"));
+        let failed =
+            |url: &str, why: String| Finding::failed(format!("failed to query {url}: {why}"));
         let mut findings: Vec<_> =
             self.stored_lists.iter().map(|list| assess("crls_pem", list)).collect();
         for url in &self.list_urls {

@@ -79,7 +79,9 @@ impl Checker {
         let url = endpoint(metadata.token_endpoint.as_deref(), "tokens")?;
         let form = [("grant_type", DEVICE_GRANT), ("device_code", device_code)];
         match self.post(metadata, url, &form).await? {
-            Ok(tokens) => self.identify(metadata, &tokens, None, now_ms).await.map(PollResult::Done),
+            Ok(tokens) => {
+                self.identify(metadata, &tokens, None, now_ms).await.map(PollResult::Done)
+            }
             Err(denial) if denial.code == "authorization_pending" => Ok(PollResult::Pending),
             Err(denial) if denial.code == "slow_down" => Ok(PollResult::SlowDown),
             Err(denial) => Err(denial.into()),

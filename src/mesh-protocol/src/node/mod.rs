@@ -18,10 +18,10 @@ mod config;
 mod connections;
 pub mod document;
 mod event;
-pub mod profile;
 mod handle;
 mod limiter;
 mod negotiate;
+pub mod profile;
 mod released;
 mod replica;
 mod saved;
@@ -45,10 +45,13 @@ use crate::formation_key::{FormationKey, FormationKeyError};
 use crate::frame::{FRAME_FIXED_BYTES, Frame};
 use crate::identity;
 pub use config::{History, NodeConfig, Pacing};
-use profile::PeerProfile;
 pub use handle::{Change, DocumentState, NodeHandle, Status};
+use profile::PeerProfile;
 use replica::Replica;
 use saved::Saver;
+
+#[doc(hidden)]
+pub use crate::compat::node::*;
 
 /// Retry limit and delay for rebinding the UDP port when a device comes back online.
 const REBIND_ATTEMPTS_MAX: u32 = 50;

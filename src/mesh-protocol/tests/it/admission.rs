@@ -12,7 +12,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use iroh::endpoint::{Connection, RecvStream, SendStream, presets};
 use iroh::{Endpoint, EndpointAddr, RelayMode, SecretKey, TransportAddr};
-use peat_gateway_mesh::admission::{Enroll, CLOSE_TIMEOUT, NoResponse, REQUEST_TIMEOUT};
+use peat_gateway_mesh::admission::{CLOSE_TIMEOUT, Enroll, NoResponse, REQUEST_TIMEOUT};
 use peat_gateway_mesh::bundle::CertificateBundle;
 use peat_gateway_mesh::certificate::{Permissions, Tier};
 use peat_gateway_mesh::dialect::Dialect;

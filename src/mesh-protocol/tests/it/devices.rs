@@ -13,7 +13,7 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::MeshEndpoint;
 use peat_gateway_mesh::handshake;
 use peat_gateway_mesh::identity::{SecretKey, endpoint_id, endpoint_secret};
-use peat_gateway_mesh::node::profile::{PeerProfile, PeatProtocol};
+use peat_gateway_mesh::node::profile::{PeatProtocol, PeerProfile};
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -11,7 +11,7 @@ use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{CLOSE_AUTH_FAILED, LinkError, MeshEndpoint, PeerAddress};
 use peat_gateway_mesh::identity::endpoint_secret;
 use peat_gateway_mesh::negentropy;
-use peat_gateway_mesh::node::profile::{PeerProfile, RELEASED_STREAMS_MAX, PeatMesh};
+use peat_gateway_mesh::node::profile::{PeatMesh, PeerProfile, RELEASED_STREAMS_MAX};
 use peat_gateway_mesh::node::{Change, MeshNode, Pacing};
 use serde_json::json;
 use tokio::sync::watch;
@@ -34,7 +34,9 @@ fn delete(key: &str) -> Change {
 #[tokio::test]
 async fn peat_mesh_devices_sync_with_each_other_and_with_gentle_devices() {
     let published = PeerProfile::PeatMesh(PeatMesh::default());
-    for habits in [[published; 2], [PeerProfile::Gentle, published], [published, PeerProfile::Gentle]] {
+    for habits in
+        [[published; 2], [PeerProfile::Gentle, published], [published, PeerProfile::Gentle]]
+    {
         let (first, second) = pair(|config| {
             config.pacing = Pacing::Unlimited;
             config.habits = habits[usize::from(config.node_name == "node-b")];
@@ -83,12 +85,8 @@ async fn peer_that_reads_no_replies_blocks_after_a_hundred_requests() {
     let peer = raw::endpoint([1; 32], REPLIES_MAX).await;
     let connection = raw::connect(&peer, &node.address()).await;
     let mut requests_sent = send_requests(&connection, REQUESTS);
-    until(
-        "sending",
-        async || *requests_sent.borrow() as u32,
-        |sent| *sent >= RELEASED_STREAMS_MAX,
-    )
-    .await;
+    until("sending", async || *requests_sent.borrow() as u32, |sent| *sent >= RELEASED_STREAMS_MAX)
+        .await;
     while timeout(Duration::from_secs(2), requests_sent.changed()).await.is_ok() {}
     // The device also opens streams of its own, which use up slots for replies.
     let sent_max = RELEASED_STREAMS_MAX + REPLIES_MAX;

@@ -124,7 +124,8 @@ impl<J: Journal> Proposer<J> {
                 Ok(Outcome::Refused(rejection)) if rejection.code == code::JOURNAL_FULL => {
                     report_stall(&rejection.detail);
                 }
-                Ok(Outcome::Refused(rejection)) if rejection.kind == RejectionKind::Unavailable => {}
+                Ok(Outcome::Refused(rejection)) if rejection.kind == RejectionKind::Unavailable => {
+                }
                 Ok(outcome) => return Ok(outcome),
                 Err(ProposeError::NoSpace(_)) => report_stall("the cluster is out of disk space"),
                 Err(ProposeError::Unavailable(_) | ProposeError::Overloaded) => {}

@@ -106,6 +106,11 @@ impl Access {
             self.peer_errors.record_excluded(peer, detail, advice);
         }
         let target = format!("mesh link {org}/{app}");
-        self.service.rejections.counts().count(&source, &Caller::Anonymous, target, code.to_owned());
+        self.service.rejections.counts().count(
+            &source,
+            &Caller::Anonymous,
+            target,
+            code.to_owned(),
+        );
     }
 }

@@ -88,7 +88,8 @@ impl Gateway {
             permissions: 0,
             certificate_validity_ms: None,
         };
-        let created = self.service.enrollment_tokens.create(&call(), "acme", new).await.unwrap().value;
+        let created =
+            self.service.enrollment_tokens.create(&call(), "acme", new).await.unwrap().value;
         created.secret.unwrap().as_str().to_owned()
     }
 
@@ -141,7 +142,8 @@ async fn device_in_a_strict_formation_waits_for_an_operator_and_gets_the_decisio
     assert_eq!(gateway.enroll(2, "").await, Decision::Pending);
     // Enrolling over both the mesh and HTTP creates a single request.
     assert!(matches!(gateway.enroll_over_http(1, "").await, Ok(Admission::Waiting(_))));
-    let waiting = service.enrollment_requests.list(&call(), "acme", "alpha", None, 10).await.unwrap();
+    let waiting =
+        service.enrollment_requests.list(&call(), "acme", "alpha", None, 10).await.unwrap();
     assert_eq!(waiting.value.items.len(), 2);
 
     let (first, second) = (public(1).to_string(), public(2).to_string());
@@ -157,7 +159,11 @@ async fn device_in_a_strict_formation_waits_for_an_operator_and_gets_the_decisio
     assert_eq!(certificate.encode(), enrolled.certificate.encoded);
 
     let reason = "not ours".to_owned();
-    service.enrollment_requests.deny(&call(), "acme", "alpha", &second, reason.clone()).await.unwrap();
+    service
+        .enrollment_requests
+        .deny(&call(), "acme", "alpha", &second, reason.clone())
+        .await
+        .unwrap();
     assert_eq!(gateway.enroll(2, "").await, Decision::Denied { reason });
 }
 
@@ -217,8 +223,14 @@ async fn repeated_invalid_requests_are_rate_limited_and_audited() {
     let stopped = CancellationToken::new();
     stopped.cancel();
     gateway.service.rejections.clone().run(stopped).await;
-    let written =
-        gateway.service.audit.search(&call(), None, Default::default(), 100).await.unwrap().value.entries;
+    let written = gateway
+        .service
+        .audit
+        .search(&call(), None, Default::default(), 100)
+        .await
+        .unwrap()
+        .value
+        .entries;
     let counts: BTreeMap<_, _> = written
         .iter()
         .filter(|entry| entry.target == "peat/enroll/1 acme/alpha")

@@ -75,8 +75,11 @@ impl FakeJournal {
         if let Mode::OverQuota(document) = &*self.mode.borrow()
             && append.batches.iter().any(|batch| batch.document == *document)
         {
-            let rejection =
-                Rejection::new(RejectionKind::TooMany, "document_quota_exceeded", "too many documents");
+            let rejection = Rejection::new(
+                RejectionKind::TooMany,
+                "document_quota_exceeded",
+                "too many documents",
+            );
             return rejection.into();
         }
         let mut known = 0;

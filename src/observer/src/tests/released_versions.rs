@@ -6,7 +6,7 @@ use std::time::Duration;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::identity;
-use peat_gateway_mesh::node::profile::{PeerProfile, PeatMesh, PeatProtocol};
+use peat_gateway_mesh::node::profile::{PeatMesh, PeatProtocol, PeerProfile};
 use peat_gateway_mesh::node::{MeshNode, NodeConfig};
 use peat_gateway_state::ids::DocumentKey;
 use tokio::time::{Instant, sleep};

@@ -7,8 +7,8 @@ use crate::command::{Actor, ChangeRule, RuleChange, SignedCertificate};
 use crate::ids::{AppId, OrgId, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{
-    AdmissionRule, Provider, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RULES_MAX, RuleTerms,
-    Attestation, permission,
+    AdmissionRule, Attestation, Provider, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX,
+    RULES_MAX, RuleTerms, permission,
 };
 use crate::rejection::Message;
 use crate::space::Space;

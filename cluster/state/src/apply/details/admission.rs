@@ -2,7 +2,7 @@
 
 use super::fields::{permissions, tier};
 use crate::query;
-use crate::record::{AuditDetail, Certificate, AdmissionBasis};
+use crate::record::{AdmissionBasis, AuditDetail, Certificate};
 use crate::space::{ReadError, Reader};
 
 /// Returns what a certificate grants.

@@ -11,7 +11,7 @@ use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
 use crate::record::{
-    Certificate, EnrollmentCounters, EnrollmentMinute, EnrollmentPolicy, Formation, AdmissionBasis,
+    AdmissionBasis, Certificate, EnrollmentCounters, EnrollmentMinute, EnrollmentPolicy, Formation,
     permission,
 };
 use crate::rejection::Message;
@@ -128,7 +128,8 @@ fn consume_entitlement(
             // A device whose mesh certificate has expired may re-enroll with the client certificate that it
             // originally enrolled with.
             match earlier.map(|earlier| &earlier.grounds) {
-                Some(AdmissionBasis::Provider(first)) if first.proof_hash == voucher.proof_hash => {}
+                Some(AdmissionBasis::Provider(first)) if first.proof_hash == voucher.proof_hash => {
+                }
                 _ => consume_credential(work, voucher.proof_hash, proof_ends_at)?,
             }
             Ok(AdmissionBasis::Provider(voucher))

@@ -29,8 +29,8 @@ use crate::ids::{AppId, MeshNodeId, OrgId, PublicKey};
 use crate::keys;
 use crate::query;
 use crate::record::{
-    CERTIFICATE_BYTES_MAX, Certificate, EnrollmentCounters, Formation, FormationStatus, AdmissionBasis,
-    REASON_BYTES_MAX, permission,
+    AdmissionBasis, CERTIFICATE_BYTES_MAX, Certificate, EnrollmentCounters, Formation,
+    FormationStatus, REASON_BYTES_MAX, permission,
 };
 use crate::rejection::Message;
 use crate::space::{ReadError, Space};

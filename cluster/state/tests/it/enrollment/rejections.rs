@@ -13,7 +13,7 @@ use crate::support::enroll::{
 };
 use crate::support::make::{self, app, org};
 
-use RefusalKind::{Conflict, Invalid, NotFound, PreconditionFailed, TooMany, Unavailable};
+use RejectionKind::{Conflict, Invalid, NotFound, PreconditionFailed, TooMany, Unavailable};
 
 /// In `alpha`, whose policy is controlled: `n1` is valid, `n2` revoked, `n3` expired; `T1` is exhausted.
 pub(crate) fn prepare(cluster: &mut Cluster) {

@@ -35,7 +35,10 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add_variants(&[
         GuardedAction::DeleteOrganization,
         GuardedAction::ExportCredentials(app("alpha")),
-        GuardedAction::EjectNode { app_id: app("alpha"), node_id: MeshNodeId::from_trusted("drone") },
+        GuardedAction::EjectNode {
+            app_id: app("alpha"),
+            node_id: MeshNodeId::from_trusted("drone"),
+        },
         GuardedAction::LiftRule,
     ]);
     records(samples);

@@ -10,9 +10,14 @@ use crate::support::make::{self, app, doc, hash};
 pub(super) fn add(samples: &mut Samples) {
     use HaltCause::{Behind, Failing, Gone, LettersFull, Paused};
     let halt = Halt { cause: Behind, since: 1_700_000_000_000 };
-    let trouble = DeliveryFailure { since: 1, status: Some(503), reason: "later".into(), next_try_at: 300 };
-    let staged =
-        StagedDeadLetter { app_id: app("alpha"), document: doc("notes:1"), id: hash("row"), parts: 2 };
+    let trouble =
+        DeliveryFailure { since: 1, status: Some(503), reason: "later".into(), next_try_at: 300 };
+    let staged = StagedDeadLetter {
+        app_id: app("alpha"),
+        document: doc("notes:1"),
+        id: hash("row"),
+        parts: 2,
+    };
     let attempts = vec![make::attempt(300)];
     samples.add("full", &halt);
     samples.add("full", &trouble);

@@ -6,11 +6,11 @@
 
 mod callers;
 mod coverage;
+mod dead_letters;
 mod delivery;
 mod divergence;
 mod enrollment;
 mod evidence;
-mod dead_letters;
 mod peat_node;
 mod rejections;
 mod samples;
@@ -24,7 +24,9 @@ use peat_gateway_state::command::*;
 use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{Epoch, NodeId};
 use peat_gateway_state::record::*;
-use peat_gateway_state::{Command, Envelope, Outcome, Rejection, RejectionKind, codec, outcome::code};
+use peat_gateway_state::{
+    Command, Envelope, Outcome, Rejection, RejectionKind, codec, outcome::code,
+};
 
 pub(crate) use self::enrollment::commands as enrollment_commands;
 use self::samples::{Samples, variant_name};

@@ -163,7 +163,8 @@ pub(crate) fn rows_match_each_other(before: &Rows, rows: &Rows, org: &OrgId, app
         assert_eq!(revocation.is_some(), certificate.revoked_at.is_some());
     }
     assert_eq!(count(rows, Space::CertificateSubject, org, app), certificates.len());
-    let delegated = certificates.iter().filter(|c| matches!(c.grounds, AdmissionBasis::Delegate(_)));
+    let delegated =
+        certificates.iter().filter(|c| matches!(c.grounds, AdmissionBasis::Delegate(_)));
     assert_eq!(count(rows, Space::DelegatedCertificate, org, app), delegated.count());
 
     let requests = query::enrollment_requests(rows, org, app, None, usize::MAX).expect(read);

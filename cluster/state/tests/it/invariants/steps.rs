@@ -307,13 +307,20 @@ impl Step {
                 let reason = "over".to_owned();
                 let report = match number % 6 {
                     0 => {
-                        return Command::RedriveLetters(RedriveDeadLetters { org_id, sink_id, choice });
+                        return Command::RedriveLetters(RedriveDeadLetters {
+                            org_id,
+                            sink_id,
+                            choice,
+                        });
                     }
                     1 => {
                         let discard = DiscardDeadLetters { org_id, sink_id, choice, reason };
                         return Command::DiscardLetters(discard);
                     }
-                    2 => DeadLetterReport { delivered: vec![next - 1, 1], ..DeadLetterReport::default() },
+                    2 => DeadLetterReport {
+                        delivered: vec![next - 1, 1],
+                        ..DeadLetterReport::default()
+                    },
                     tries => DeadLetterReport {
                         set_aside: [next + number % 2, next + 2]
                             .map(|sequence| make::refused(sequence, tries as u32 - 3, "no"))

@@ -293,7 +293,11 @@ pub(crate) fn refused(sequence: u64, attempts: u32, answer: &str) -> RejectedEve
 }
 
 pub(crate) fn redrive(choice: DeadLetterSelector) -> Command {
-    Command::RedriveLetters(RedriveDeadLetters { org_id: org("acme"), sink_id: sink_id("S1"), choice })
+    Command::RedriveLetters(RedriveDeadLetters {
+        org_id: org("acme"),
+        sink_id: sink_id("S1"),
+        choice,
+    })
 }
 
 pub(crate) fn discard(choice: DeadLetterSelector, reason: &str) -> Command {

@@ -94,7 +94,8 @@ async fn certificate_is_renewed_once_when_due_and_retries_return_the_same_one() 
     }
     assert_eq!(service.status.applied_index(), written);
     assert_eq!(code_of(renew(&service, &second, 2).await), "proof_refused");
-    let revoking = RevocationRequest { reason: "it was stolen".to_owned(), ..RevocationRequest::default() };
+    let revoking =
+        RevocationRequest { reason: "it was stolen".to_owned(), ..RevocationRequest::default() };
     service.certificates.revoke(&call(), "acme", "alpha", "a", revoking).await.unwrap();
     assert_eq!(code_of(renew(&service, &second, 1).await), "certificate_revoked");
     assert_eq!(code_of(service.enrollment.enroll(applicant(1, "a", None)).await), "key_revoked");

@@ -9,7 +9,7 @@ use iroh::endpoint::Connection;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::{ReleasedPeer, changes, authentication};
+use super::{ReleasedPeer, authentication, changes};
 use crate::dialect::Dialect;
 use crate::endpoint::{CLOSE_AUTH_FAILED, LinkError, MeshEndpoint, PeerAddress};
 use crate::formation_key::FormationKey;

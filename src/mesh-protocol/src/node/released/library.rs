@@ -90,7 +90,9 @@ impl Library {
             connection.close(CLOSE_CERTIFICATE_REQUIRED.into(), b"certificate required");
             return None;
         }
-        if let Err(error) = authentication::accept(&connection, &self.key, self.profile.dialect).await {
+        if let Err(error) =
+            authentication::accept(&connection, &self.key, self.profile.dialect).await
+        {
             tracing::debug!(%error, "failed to accept peer");
             connection.close(CLOSE_AUTH_FAILED.into(), b"formation auth failed");
             return None;

@@ -9,11 +9,11 @@
 //! meantime. A peer that stops reading therefore can't send either after 100 requests, and both sides
 //! deadlock.
 
+mod authentication;
 pub(super) mod breaker;
 mod changes;
 mod channel;
 mod device;
-mod authentication;
 mod library;
 pub(super) mod peers;
 mod sync;
