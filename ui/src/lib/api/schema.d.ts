@@ -13098,6 +13098,8 @@ export interface operations {
                 max_staleness_ms?: number;
             };
             header?: {
+                /** @description The ID of the last message received; the stream resumes after it */
+                "Last-Event-ID"?: number;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
                 /** @description Entity tags that the client has cached; returns 304 if one is still current */
@@ -15822,6 +15824,8 @@ export interface operations {
                 max_staleness_ms?: number;
             };
             header?: {
+                /** @description The ID of the last message received; the stream resumes after it */
+                "Last-Event-ID"?: number;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 "x-peat-min-index"?: number;
                 /** @description Entity tags that the client has cached; returns 304 if one is still current */
