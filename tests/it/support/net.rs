@@ -48,6 +48,10 @@ where
     let _exclusive = super::exclusive();
     let network = Network::make(nodes).expect("namespaces can be created");
     let program = std::env::current_exe().expect("the path of this program");
+    // A name that matches no test would run nothing, and pass.
+    let listed = Command::new(&program).args(["--exact", test, "--list"]).output();
+    let listed = listed.expect("the tests can be listed").stdout;
+    assert!(listed.starts_with(test.as_bytes()), "there is no test named {test}");
     let inside = network.enter(CLIENT);
     let status = Command::new(&inside[0])
         .args(&inside[1..])
