@@ -91,10 +91,10 @@ impl Kek {
     /// Generates a new key.
     ///
     /// # Errors
-    /// Returns the reason if the operating system's random number generator fails.
-    pub fn generate() -> Result<Self, String> {
+    /// The operating system's random number generator fails.
+    pub fn random() -> Result<Self, getrandom::Error> {
         let mut key = Zeroizing::new([0; KEY_BYTES]);
-        getrandom::fill(key.as_mut_slice()).map_err(|error| error.to_string())?;
+        getrandom::fill(key.as_mut_slice())?;
         Ok(Self(key))
     }
 
@@ -108,7 +108,8 @@ impl Kek {
         let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
         match created {
             Ok(mut file) => {
-                let kek = Self::generate().map_err(KekFileError::Random)?;
+                let kek =
+                    Self::random().map_err(|error| KekFileError::Random(error.to_string()))?;
                 let mut line = Zeroizing::new(hex::encode(kek.0.as_slice()));
                 line.push('\n');
                 file.write_all(line.as_bytes()).map_err(|error| failed("write", error))?;
