@@ -55,6 +55,7 @@ fn client_commands_accept_options_in_any_position() {
         "peat-gateway journal tail --follow --org acme",
         "peat-gateway audit verify --org acme",
         "peat-gateway audit refused-devices --org acme --formation alpha -n 5",
+        "peat-gateway audit rejected-devices --org acme",
         "peat-gateway enrollment renew --org a --formation b --key-file k --certificate-file c",
         "peat-gateway cluster status",
         "peat-gateway cluster recover --data-dir /d --i-accept-data-loss=0123456789ab -o json",

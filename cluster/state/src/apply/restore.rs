@@ -163,7 +163,7 @@ impl Restoration {
         for (key, mut cursor) in page {
             let (org, _) = take_text(&key).ok_or_else(|| ReadError::Decode {
                 space: Space::Cursor.name(),
-                reason: "its key names no organisation".to_owned(),
+                reason: "its key has no organization ID".to_owned(),
             })?;
             let last = query::counters(overlay, &OrgId::from_trusted(org))?.journal_last;
             if raised(cursor.acknowledged).is_some_and(|acknowledged| acknowledged >= last) {

@@ -44,7 +44,7 @@ pub fn journal_organizations(reader: &dyn Reader) -> Result<Vec<OrgId>, ReadErro
     loop {
         let mut first = None;
         reader.scan(Space::Journal, &start, &end, false, &mut |key, _| {
-            first = Some(keys::organization_id(key).ok_or("its key names no organisation"));
+            first = Some(keys::organization_id(key).ok_or("its key has no organization ID"));
             false
         })?;
         let Some(org) = first.transpose().map_err(|reason: &str| ReadError::Decode {

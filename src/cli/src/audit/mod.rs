@@ -46,7 +46,8 @@ enum Verb {
         formation: String,
     },
     /// List rejected requests from an organization's devices, newest first; these are stored in the cluster's chain
-    RefusedDevices(List),
+    #[command(alias = "refused-devices")]
+    RejectedDevices(List),
     /// Write entries to stdout as JSON lines or CSV, oldest first
     Export(Export),
     /// Show the chain's head, the last signed entry, and the signing key
@@ -101,7 +102,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let request = org.map_or_else(requests::get_cluster_audit, requests::get_audit);
             return list.run(&context, org, request).await;
         }
-        Verb::RefusedDevices(list) => {
+        Verb::RejectedDevices(list) => {
             return list
                 .run(&context, org, requests::get_refused_devices(required_org(org)?))
                 .await;
