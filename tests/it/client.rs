@@ -46,7 +46,11 @@ macro_rules! round_trips {
 fn responses_decode_into_their_types_without_loss() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
-        let cluster = Cluster::start_relaxed(1).await;
+        let mut cluster = Cluster::prepare(1);
+        cluster.relax_timeouts();
+        cluster.set("PEAT_IDP_ALLOW_PRIVATE", "true");
+        cluster.start_all();
+        cluster.wait_ready().await;
         let client = client(&cluster);
         let fleet = DeviceFleet::start_paced(&cluster.any(), Pacing::Stock).await;
         let file = typed(json!({"sink_type": {"File": {"name": "events"}}}));
@@ -75,7 +79,7 @@ fn responses_decode_into_their_types_without_loss() {
             create_provider("acme", &typed(provider)),
             create_binding(&typed(binding)),
             create_rule("acme", &typed(rule)),
-            start_job(&typed(json!({"kind": "verify", "org_id": "acme"}))),
+            start_job(&typed(json!({"kind": "verify"}))),
             test_sink("acme", &sink),
             list_organizations(), get_usage("acme"), list_formations("acme"), list_sinks("acme"),
             get_sink_status("acme", &sink), get_cursor("acme", &sink), list_attempts("acme", &sink),
