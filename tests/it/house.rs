@@ -195,13 +195,13 @@ fn error_codes_in(path: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(path).expect("readable");
     let lines = text.lines().take_while(|line| *line != "mod tests {");
     let source: String = lines.flat_map(str::split_whitespace).collect();
-    let mut openings = vec!["(Kind::", "Error::field(", "map_err(invalid("];
+    let mut openings = vec!["(Kind::", "Error::field(", "map_err(invalid_id("];
     if path.ends_with("control/src/error.rs") {
         openings.push("=>");
     } else if path.ends_with("src/membership.rs") {
         openings.push(":&str=");
     } else if path.ends_with("token_exchange.rs") {
-        openings.push("invalid(");
+        openings.push("oauth_error(");
     }
     openings
         .into_iter()
@@ -223,7 +223,14 @@ fn every_error_code_has_a_row_in_the_reference() {
         .chain([root().join("cluster/src/membership.rs")])
         .flat_map(|path| error_codes_in(&path))
         .collect();
-    for known in ["unknown_path", "invalid_job", "invalid_target", "too_stale", "last_voter"] {
+    for known in [
+        "unknown_path",
+        "invalid_job",
+        "invalid_app_id",
+        "invalid_target",
+        "too_stale",
+        "last_voter",
+    ] {
         assert!(codes.contains(known), "codes written like `{known}` aren't recognized");
     }
     codes.extend(peat_gateway_state::outcome::code::ALL.iter().map(|code| (*code).to_owned()));

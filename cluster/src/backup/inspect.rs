@@ -24,7 +24,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// Reads a snapshot file and verifies all of it.
 ///
 /// # Errors
-/// `RejectedEvent` if the file is not a snapshot, is corrupt or truncated, or has a newer format.
+/// `Refused` if the file is not a snapshot, is corrupt or truncated, or has a newer format.
 pub fn inspect(
     path: &Path,
     progress: &mut dyn FnMut(Progress),

@@ -34,7 +34,7 @@ pub struct RecoverOptions {
 /// Reports what a recovery of a stopped node's directory would keep and lose, without recovering.
 ///
 /// # Errors
-/// `RejectedEvent` if the directory is in use, is not a data directory, is unreadable or is corrupt.
+/// `Refused` if the directory is in use, is not a data directory, is unreadable or is corrupt.
 pub fn preview_recovery(
     data_dir: &Path,
     keep_unconfirmed: bool,
@@ -46,7 +46,7 @@ pub fn preview_recovery(
 /// Turns a stopped node's directory into the first node of a new cluster, and moves its old data aside.
 ///
 /// # Errors
-/// `RejectedEvent` if the typed digits don't match the state hash, or if [`preview_recovery`] would fail. In that case
+/// `Refused` if the typed digits don't match the state hash, or if [`preview_recovery`] would fail. In that case
 /// nothing was changed. After `Failed`, run the recovery again.
 pub fn recover(
     data_dir: &Path,

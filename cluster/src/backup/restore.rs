@@ -38,7 +38,7 @@ impl Operator {
 /// The file is read twice: first to verify every byte before anything is written, then to load it.
 ///
 /// # Errors
-/// `RejectedEvent` if the file is corrupt, truncated, not a peat-gateway snapshot or from a newer version, or if
+/// `Refused` if the file is corrupt, truncated, not a peat-gateway snapshot or from a newer version, or if
 /// the directory contains data or is in use. In that case nothing was changed. After `Failed`, the directory
 /// can only be used to run the same command again.
 pub fn restore(

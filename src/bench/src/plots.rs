@@ -286,7 +286,7 @@ mod tests {
     /// Run with `UPDATE=1` to redraw the plots.
     #[test]
     fn published_plots_match_published_results() -> Result<()> {
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/benchmarks");
+        let docs = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../../docs/benchmarks");
         let run = serde_json::from_str(std::fs::read_to_string(docs.join("core.json"))?.leak())?;
         if std::env::var_os("UPDATE").is_some() {
             write(&docs, &run)?;

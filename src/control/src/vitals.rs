@@ -29,7 +29,7 @@ pub enum MemberQuery {
     Vitals,
     /// Returns a [`BackupStatus`], or null if the node doesn't save backups.
     Backups,
-    /// Triggers a snapshot, and returns the same as [`AccessCheck::Backups`].
+    /// Triggers a snapshot, and returns the same as [`MemberQuery::Backups`].
     BackUpNow,
     /// Returns the completeness of the formations that the node observes; none unless it is the leader.
     Completeness,

@@ -11,7 +11,7 @@ impl Keyring {
     /// record version. Without this check, the old genesis could be substituted for the new one.
     ///
     /// # Errors
-    /// See [`KeyError`]. Also `RejectedEvent` if the genesis belongs to another mesh, which means that the stored
+    /// See [`KeyError`]. Also `Refused` if the genesis belongs to another mesh, which means that the stored
     /// data was tampered with.
     pub async fn open_genesis(
         &self,

@@ -309,7 +309,7 @@ impl Keyring {
     /// [`Keyring::open`] never falls back to this format.
     ///
     /// # Errors
-    /// `RejectedEvent` for anything other than a version 1 envelope encrypted with one of this keyring's keys.
+    /// `Refused` for anything other than a version 1 envelope encrypted with one of this keyring's keys.
     /// `Unavailable` if its provider is unreachable.
     pub async fn open_v1(
         &self,

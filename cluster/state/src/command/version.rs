@@ -27,7 +27,7 @@
 //!    version fails the test `commands_unknown_to_the_first_release_need_a_newer_version`.
 //! 2. A new *form* of a variant (an optional field that is set, a new variant of a nested enum such as
 //!    [`crate::record::SinkKind`], or a value that triggers new behavior in `apply`) requires the new
-//!    version only in that form. Its arm inspects the command, as the arm for `RecordPeers` does. Older
+//!    version only in that form. Its arm inspects the command, as the arm for `RememberPeers` does. Older
 //!    builds skip unknown fields and would write the record without them, making the replicas diverge.
 //!    Therefore only such a command may write the new data (record fields, key spaces, audit actions).
 //! 3. A command that is proposed on a cluster with an older version is rejected with

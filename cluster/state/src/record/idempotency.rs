@@ -11,7 +11,7 @@ pub struct IdempotencyRecord {
     #[n(0)]
     pub request_digest: Hash32,
     /// The encoded [`crate::Outcome`]. Since cluster version 8, a rejection has an empty `detail`, followed by
-    /// its message; see [`crate::rejection::Rejection`].
+    /// its message; see [`crate::rejection::StoredRejection`].
     #[cbor(n(1), with = "minicbor::bytes")]
     pub outcome: Vec<u8>,
     /// The log index at which the request was first applied.

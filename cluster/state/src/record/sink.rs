@@ -13,7 +13,7 @@ pub const CURSOR_RANGES_MAX: usize = 256;
 pub const FILTER_ENTRIES_MAX: usize = 256;
 /// Maximum size in bytes of a sink's URL or subject prefix; more are rejected with `invalid_sink_type`.
 pub const SINK_TEXT_BYTES_MAX: usize = 2048;
-/// Maximum size in bytes of the settings in [`SinkKind::StoredProvider`]; more are rejected with
+/// Maximum size in bytes of the settings in [`SinkKind::Described`]; more are rejected with
 /// `invalid_sink_type`.
 pub const SINK_SETTINGS_BYTES_MAX: usize = 16 << 10;
 

@@ -90,10 +90,10 @@ impl StoredRejection {
     }
 }
 
-/// The result of a command before any text is rendered. The outcome is never [`Outcome::RejectedEvent`].
+/// The result of a command before any text is rendered. The outcome is never [`Outcome::Refused`].
 pub(crate) type Verdict = Result<Outcome, StoredRejection>;
 
-/// Encodes a rejection under the variant number of [`Outcome::RejectedEvent`], so that every stored result can be
+/// Encodes a rejection under the variant number of [`Outcome::Refused`], so that every stored result can be
 /// decoded as an [`Outcome`].
 #[derive(Encode, Decode)]
 enum StoredOutcome {

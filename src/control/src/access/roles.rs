@@ -36,7 +36,7 @@ pub struct AccessCheck {
     pub app_id: Option<AppId>,
 }
 
-/// The result of a [`AccessCheck`].
+/// The result of an [`AccessCheck`].
 #[derive(Debug)]
 pub struct AccessDecision {
     /// The bindings that allow the operation. Empty if it is denied.

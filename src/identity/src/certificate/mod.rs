@@ -52,7 +52,7 @@ impl Checker {
     /// Verifies a certificate and returns its identity. `chain` starts with the leaf certificate.
     ///
     /// # Errors
-    /// [`Error::RejectedEvent`] with the reason, or [`Error::Unavailable`] if the revocation status can't be determined.
+    /// [`Error::Refused`] with the reason, or [`Error::Unavailable`] if the revocation status can't be determined.
     pub async fn verify(
         &self,
         chain: &[CertificateDer<'static>],
@@ -101,7 +101,7 @@ impl Checker {
 /// Parses the certificates in a PEM string, preserving their order.
 ///
 /// # Errors
-/// [`Error::RejectedEvent`] if there is no certificate, or a malformed one.
+/// [`Error::Refused`] if there is no certificate, or a malformed one.
 pub fn read_chain(pem: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
     let chain = x509::read_pem(pem, "CERTIFICATE").map_err(rejected)?;
     if chain.is_empty() {
