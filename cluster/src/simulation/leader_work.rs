@@ -111,6 +111,7 @@ impl Worker {
             patches: b"[]".to_vec(),
             body: EventBody::Change { deps: Vec::new(), bytes: hash.to_vec() },
             wrapping: None,
+            images: None,
             too_deep: None,
         };
         let batch = DocumentBatch {
@@ -134,6 +135,7 @@ impl Worker {
             acknowledged: counters.journal_last,
             ahead: Vec::new(),
             round: None,
+            checkpoint: None,
         };
         let command = CommitCursors { fence, advances: vec![advance] };
         self.propose(Command::CommitCursors(command), fence).await;
@@ -203,6 +205,8 @@ pub(super) fn set_up(registers: usize) -> Vec<Envelope> {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        payload: None,
+        redaction: None,
     }));
     commands.into_iter().map(|command| Envelope::new(actor(), command)).collect()
 }

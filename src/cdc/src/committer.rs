@@ -154,6 +154,7 @@ mod tests {
             acknowledged: 1,
             ahead: Vec::new(),
             round: None,
+            checkpoint: None,
         }
     }
 

@@ -97,6 +97,7 @@ fn change(document: &mut AutoCommit) -> Result<SequencedEvent, Error> {
             bytes: change.raw_bytes().to_vec(),
         },
         wrapping: None,
+        images: None,
         too_deep: None,
     }))
 }

@@ -263,6 +263,7 @@ impl Producer {
                 .into_bytes(),
             body: EventBody::Change { deps, bytes },
             wrapping: None,
+            images: None,
             too_deep: None,
         }
     }

@@ -7,14 +7,16 @@ use crate::ids::{OrgId, SinkId};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{CURSOR_RANGES_MAX, Cursor, OrganizationCounters, SinkStart};
+use crate::record::{
+    CHECKPOINT_BYTES_MAX, CURSOR_RANGES_MAX, Cursor, OrganizationCounters, SinkStart,
+};
 use crate::rejection::Message;
 use crate::space::Space;
 
 /// Advances cursors. An invalid advance is dropped without affecting the rest.
 pub(super) fn commit(work: &mut ApplyContext<'_>, command: CommitCursors) -> Decided {
     for advance in command.advances {
-        let CursorAdvance { org_id, sink_id, acknowledged, ahead, round } = advance;
+        let CursorAdvance { org_id, sink_id, acknowledged, ahead, round, checkpoint } = advance;
         let Some(stored) = query::cursor(&work.rows, &org_id, &sink_id)? else {
             continue;
         };
@@ -26,9 +28,19 @@ pub(super) fn commit(work: &mut ApplyContext<'_>, command: CommitCursors) -> Dec
             continue;
         }
         let epoch = command.fence.epoch.unwrap_or(stored.epoch);
-        write(work, (&org_id, &sink_id), Cursor { acknowledged, ahead, epoch, ..stored })?;
+        let checkpoint = bounded(checkpoint).or(stored.checkpoint);
+        write(
+            work,
+            (&org_id, &sink_id),
+            Cursor { acknowledged, ahead, epoch, checkpoint, ..stored },
+        )?;
     }
     Ok(Outcome::Done)
+}
+
+/// Drops a checkpoint that exceeds the limit.
+pub(super) fn bounded(checkpoint: Option<String>) -> Option<String> {
+    checkpoint.filter(|checkpoint| checkpoint.len() <= CHECKPOINT_BYTES_MAX)
 }
 
 /// Stores a cursor with the entry's time.
@@ -67,7 +79,7 @@ pub(super) fn set_position(
     Ok(())
 }
 
-/// Adjusts the cursor of a re-enabled sink if events that it has not received were trimmed in the meantime.
+/// Adjusts the cursor of a re-enabled or rewound sink if events that it has not received were trimmed in the meantime.
 pub(super) fn catch_up_with_trimming(
     work: &mut ApplyContext<'_>,
     org: &OrgId,

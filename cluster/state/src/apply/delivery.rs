@@ -1,8 +1,8 @@
-//! The leader's sink status reports: attempts, failures, catch-ups and halts.
+//! The leader's sink status reports: attempts, failures, catch-ups, repairs and halts.
 
 use super::audit::{self, NewEntry};
 use super::work::{ApplyContext, Decided, check_revision};
-use super::{cursors, sink, sink_history};
+use super::{cursors, repair, sink, sink_history};
 use crate::command::{Actor, ReportSink, SinkUpdate};
 use crate::outcome::Outcome;
 use crate::query;
@@ -18,12 +18,19 @@ pub(super) fn report(work: &mut ApplyContext<'_>, actor: &Actor, command: Report
         SinkUpdate::Tried { attempts, trouble } => {
             sink_history::note(work, &sink, attempts, trouble)?
         }
-        SinkUpdate::CatchesUp(through) => {
+        SinkUpdate::CatchesUp(through) | SinkUpdate::LacksImages(through) => {
             let last = query::counters(&work.rows, &org_id)?.journal_last;
             let mut cursor = query::cursor(&work.rows, &org_id, &sink_id)?.unwrap_or_default();
             cursor.by_content_through = cursor.by_content_through.max(Some(through.min(last)));
+            if matches!(news, SinkUpdate::LacksImages(_)) && cursor.is_catching_up() {
+                cursor.missed = Some((cursor.acknowledged + 1, cursor.needs_journal_after()));
+            }
             cursors::write(work, (&org_id, &sink_id), cursor)?;
         }
+        SinkUpdate::Lost { round, from, reason, checkpoint } => {
+            repair::start(work, actor, &sink, repair::Loss { round, from, reason, checkpoint })?;
+        }
+        SinkUpdate::Warnings(warnings) => sink_history::set_warnings(work, &sink, &warnings)?,
         SinkUpdate::Halted(cause) => {
             sink::halt(work, sink, cause)?;
             let target = &format!("sink/{org_id}/{sink_id}: {}", cause.word());

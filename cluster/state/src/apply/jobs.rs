@@ -2,13 +2,16 @@
 
 use std::mem::discriminant;
 
+use super::sink;
 use super::work::{ApplyContext, Decided, found, reject, truncated};
 use crate::command::{Actor, CancelJob, ReportJob, StartJob};
 use crate::ids::OrgId;
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{DeadLetter, DeadLetterState, JOBS_KEPT, Job, JobProgress, JobState, JobTask};
+use crate::record::{
+    Comparison, DeadLetter, DeadLetterState, JOBS_KEPT, Job, JobProgress, JobState, JobTask,
+};
 use crate::rejection::Message;
 use crate::space::Space;
 
@@ -21,10 +24,17 @@ pub(super) fn start(work: &mut ApplyContext<'_>, actor: &Actor, command: &StartJ
     let task = match command {
         StartJob::Verify(_) => JobTask::Verify(query::audit_head(&work.rows, owner)?),
         StartJob::Backup => JobTask::Backup,
+        StartJob::VerifySink { org_id, sink_id, repair } => {
+            sink::existing(work, org_id, sink_id)?;
+            JobTask::VerifySink { sink_id: sink_id.clone(), repair: *repair }
+        }
     };
-    let is_alike =
-        |job: &Job| job.finished_at.is_none() && discriminant(&job.task) == discriminant(&task);
-    if query::jobs(&work.rows, owner)?.iter().any(is_alike) {
+    let is_alike = |job: &Job| match (&job.task, &task) {
+        (JobTask::VerifySink { sink_id: a, .. }, JobTask::VerifySink { sink_id: b, .. }) => a == b,
+        (running, new) => discriminant(running) == discriminant(new),
+    };
+    if query::jobs(&work.rows, owner)?.iter().any(|job| job.finished_at.is_none() && is_alike(job))
+    {
         return reject(Message::JobRunning);
     }
     add(work, actor, owner, task)?;
@@ -51,6 +61,7 @@ pub(super) fn add(
             JobTask::Redrive { sequences, .. } => sequences.len() as u64,
             JobTask::Verify(head) => head.number,
             JobTask::Backup => 1,
+            JobTask::VerifySink { .. } => document_count(work, owner)?,
         },
         task,
         progress: JobProgress::default(),
@@ -59,6 +70,12 @@ pub(super) fn add(
         finished_at: None,
     };
     write(work, job, JobProgress::default())
+}
+
+fn document_count(work: &ApplyContext<'_>, owner: Option<&OrgId>) -> Decided<u64> {
+    let Some(org) = owner else { return Ok(0) };
+    let formations = query::formations(&work.rows, org, None, usize::MAX)?;
+    Ok(formations.iter().map(|formation| u64::from(formation.documents)).sum())
 }
 
 /// Stores the results of an organization's finished redrives. Called before an operator's command modifies
@@ -111,6 +128,9 @@ fn write(work: &mut ApplyContext<'_>, mut job: Job, progress: JobProgress) -> De
         if let JobTask::Redrive { sequences, .. } = &mut job.task {
             sequences.clear();
         }
+    }
+    if let Some(Comparison { equal, different, skipped, .. }) = &progress.comparison {
+        job.total = equal.saturating_add(*different).saturating_add(*skipped);
     }
     let message = progress.message.as_deref().map(|text| truncated(text).to_owned());
     job.progress = JobProgress { message, ..progress };

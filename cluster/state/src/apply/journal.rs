@@ -103,7 +103,7 @@ fn append_document(
             }
         };
         let kind = event.kind();
-        let NewEvent { change_hash, actor, patches, body, wrapping, too_deep } = event;
+        let NewEvent { change_hash, actor, patches, body, wrapping, too_deep, images } = event;
         let id = || event_id(org, &app_id, &document, kind, &change_hash);
         let mut versions = None;
         let added = match body {
@@ -138,7 +138,7 @@ fn append_document(
             diverged: open.record.divergence.is_some(),
             versions,
         });
-        let event = RunEvent { change_hash, patches, wrapping };
+        let event = RunEvent { change_hash, patches, wrapping, images };
         match runs.last_mut() {
             Some(run) if run.kind == kind && run.actor == actor && run.provenance == provenance => {
                 run.events.push(event)

@@ -2,7 +2,9 @@
 
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
 use super::{cascade, cursors, sink_history, version};
-use crate::command::{CreateSink, DELIVERY_FROM, DeleteSink, SeekSink, SeekTarget, UpdateSink};
+use crate::command::{
+    CreateSink, DELIVERY_FROM, DeleteSink, REPAIR_FROM, SeekSink, SeekTarget, UpdateSink,
+};
 use crate::ids::{DOCUMENT_KEY_BYTES_MAX, NAME_BYTES_MAX, OrgId, SinkId};
 use crate::keys;
 use crate::outcome::Outcome;
@@ -27,6 +29,8 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
         attempts_max,
         name,
         unwrap_value,
+        payload,
+        redaction,
     } = command;
     if SinkId::parse(sink_id.as_str()).is_err() {
         return reject(Message::InvalidSinkId);
@@ -46,6 +50,9 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
     work.rows.put_record(Space::OrganizationCounters, keys::organization(&org_id), &counters)?;
     let mut cursor = Cursor::default();
     cursors::set_position(&mut cursor, SeekTarget::Start(start), &counters)?;
+    if version::current(&work.rows)? >= REPAIR_FROM {
+        cursor.origin = Some(cursor.acknowledged);
+    }
     cursors::write(work, (&org_id, &sink_id), cursor)?;
     let mut sink = Sink {
         sink_id,
@@ -62,6 +69,8 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateSink) -> Decide
         name: None,
         credentials_set_at: None,
         unwrap_value,
+        payload,
+        redaction: redaction.filter(|redaction| !redaction.is_empty()),
     };
     if let Some(credentials) = credentials {
         write_credentials(work, &mut sink, credentials)?;
@@ -86,6 +95,8 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
         attempts_max,
         name,
         unwrap_value,
+        payload,
+        redaction,
     } = command;
     let mut sink = existing(work, &org_id, &sink_id)?;
     check_revision(expected_revision, sink.revision)?;
@@ -111,6 +122,8 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateSink) -> Decide
     }
     sink.order = order.or(sink.order);
     sink.unwrap_value = unwrap_value.or(sink.unwrap_value);
+    sink.payload = payload.or(sink.payload);
+    sink.redaction = redaction.or(sink.redaction).filter(|redaction| !redaction.is_empty());
     sink.attempts_max = attempts_max.or(sink.attempts_max).filter(|attempts| *attempts > 0);
     match enabled {
         Some(true) if !sink.enabled => resume(work, sink),
@@ -141,6 +154,7 @@ pub(super) fn seek(work: &mut ApplyContext<'_>, command: &SeekSink) -> Decided {
     let mut cursor = query::cursor(&work.rows, org_id, sink_id)?.unwrap_or_default();
     cursors::set_position(&mut cursor, *to, &query::counters(&work.rows, org_id)?)?;
     cursor.round = Some(work.entry.index);
+    cursor.origin = cursor.origin.map(|origin| origin.min(cursor.acknowledged));
     cursors::write(work, (org_id, sink_id), cursor)?;
     sink_history::reset(work, &sink)?;
     write(work, sink)

@@ -1,12 +1,29 @@
-//! Keeps a sink's latest delivery attempts and its current failure.
+//! Keeps a sink's latest delivery attempts, its current failure and its warnings.
 
-use super::work::{ApplyContext, Decided};
+use super::work::{ApplyContext, Decided, truncated};
 use super::{cursors, version};
 use crate::command::DELIVERY_FROM;
 use crate::keys;
 use crate::query;
 use crate::record::{ATTEMPTS_KEPT, Attempt, DeliveryFailure, Sink};
 use crate::space::Space;
+
+/// Maximum number of warnings retained per sink.
+const WARNINGS_KEPT: usize = 8;
+
+/// Replaces a sink's warnings.
+pub(super) fn set_warnings(
+    work: &mut ApplyContext<'_>,
+    sink: &Sink,
+    warnings: &[String],
+) -> Decided<()> {
+    let Sink { org_id, sink_id, .. } = sink;
+    let mut history = query::sink_history(&work.rows, org_id, sink_id)?;
+    let kept = warnings.iter().take(WARNINGS_KEPT).map(|warning| truncated(warning).to_owned());
+    history.warnings = (!warnings.is_empty()).then(|| kept.collect());
+    work.effects.cursors = true;
+    Ok(work.rows.put_record(Space::SinkHistory, keys::sink(org_id, sink_id), &history)?)
+}
 
 /// Clears a sink's failure state after an operator has intervened.
 pub(super) fn reset(work: &mut ApplyContext<'_>, sink: &Sink) -> Decided<()> {

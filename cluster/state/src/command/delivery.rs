@@ -48,4 +48,43 @@ pub enum SinkUpdate {
     /// Delivery stops until an operator resumes the sink.
     #[n(2)]
     Halted(#[n(0)] HaltCause),
+    /// Like [`SinkUpdate::CatchesUp`], because the next event lacks the images that the sink needs. Requires
+    /// version 8.
+    #[n(3)]
+    LacksImages(#[n(0)] u64),
+    /// The destination lost data, so the cursor is rewound in a new round. Requires version 8.
+    #[n(4)]
+    Lost {
+        /// The [`crate::record::Cursor::round`] in which the loss was found. In any other round, the update has
+        /// no effect.
+        #[n(0)]
+        round: Option<u64>,
+        /// Where delivery resumes.
+        #[n(1)]
+        from: RepairFrom,
+        /// What is wrong with the destination.
+        #[n(2)]
+        reason: String,
+        /// Describes what the destination still has, and replaces [`crate::record::Cursor::checkpoint`].
+        #[n(3)]
+        checkpoint: Option<String>,
+    },
+    /// Replaces the sink's warnings. Requires version 8.
+    #[n(5)]
+    Warnings(#[n(0)] Vec<String>),
+}
+
+/// Where delivery resumes in order to repair a destination. If the journal no longer has the events after that
+/// position, the sink catches up by content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum RepairFrom {
+    /// After this sequence, up to which the destination is intact.
+    #[n(0)]
+    After(#[n(0)] u64),
+    /// Where the sink started.
+    #[n(1)]
+    Origin,
+    /// With a snapshot of every document.
+    #[n(2)]
+    Snapshot,
 }

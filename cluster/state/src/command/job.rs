@@ -3,12 +3,12 @@
 use minicbor::{Decode, Encode};
 
 use super::Fence;
-use crate::ids::OrgId;
+use crate::ids::{OrgId, SinkId};
 use crate::record::JobProgress;
 
 /// Starts a job.
 ///
-/// Rejected with: `organization_not_found`, or `already_exists` if the owner already has such a job running.
+/// Rejected with: `organization_not_found`, `not_found`, or `already_exists` if the owner already has such a job running.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum StartJob {
     /// Verifies an organization's audit chain, or the cluster's.
@@ -17,6 +17,19 @@ pub enum StartJob {
     /// Instructs the members to save a snapshot.
     #[n(1)]
     Backup,
+    /// Compares a sink's destination with the gateway's documents. Requires version 8.
+    #[n(2)]
+    VerifySink {
+        /// The organization that owns the sink.
+        #[n(0)]
+        org_id: OrgId,
+        /// The sink whose destination is read.
+        #[n(1)]
+        sink_id: SinkId,
+        /// Whether documents that differ are delivered again.
+        #[n(2)]
+        repair: bool,
+    },
 }
 
 impl StartJob {
@@ -25,6 +38,7 @@ impl StartJob {
         match self {
             StartJob::Verify(chain) => chain.as_ref(),
             StartJob::Backup => None,
+            StartJob::VerifySink { org_id, .. } => Some(org_id),
         }
     }
 }

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::leader::Fence;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use crate::record::{Divergence, EventKind, Wrapping};
+use crate::record::{Divergence, EventKind, Images, Wrapping};
 
 /// Maximum size in bytes of one part of an event or saved form that is too large for one command.
 pub const PART_BYTES_MAX: usize = 900 << 10;
@@ -103,6 +103,9 @@ pub struct NewEvent {
     /// Becomes [`crate::record::Document::too_deep`]. Requires version 8.
     #[n(5)]
     pub too_deep: Option<bool>,
+    /// See [`crate::record::JournalEvent::images`]. Requires version 8.
+    #[n(6)]
+    pub images: Option<Images>,
 }
 
 impl NewEvent {

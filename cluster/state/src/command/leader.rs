@@ -57,6 +57,9 @@ pub struct CursorAdvance {
     /// The [`crate::record::Cursor::round`] in which the worker started.
     #[n(4)]
     pub round: Option<u64>,
+    /// Replaces [`crate::record::Cursor::checkpoint`]; `None` keeps it. Requires version 8 if set.
+    #[n(5)]
+    pub checkpoint: Option<String>,
 }
 
 /// Deletes journal rows whose last event is at or below `through`.

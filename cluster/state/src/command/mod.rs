@@ -38,7 +38,7 @@ pub use dead_letter::{
     DeadLetterReport, DiscardDeadLetters, REPORT_ENTRIES_MAX, RedriveDeadLetters, RejectedEvent,
     SettleDeadLetters, StagedDeadLetter,
 };
-pub use delivery::{ReportSink, SinkUpdate};
+pub use delivery::{RepairFrom, ReportSink, SinkUpdate};
 pub use enrollment::{
     CreateToken, DeleteToken, DenyEnrollment, ReopenEnrollment, RequestEnrollment, RevokeToken,
 };
@@ -65,8 +65,8 @@ pub use settings::{
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
-    ACCESS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION, IDENTITY_FROM, MESSAGE_IDS_FROM,
-    PEAT_NODE_FROM, RELEASE_FROM,
+    ACCESS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM,
+    MESSAGE_IDS_FROM, PEAT_NODE_FROM, RELEASE_FROM, REPAIR_FROM,
 };
 
 use crate::ids::Hash32;

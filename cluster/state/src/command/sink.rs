@@ -3,7 +3,9 @@
 use minicbor::{Decode, Encode};
 
 use crate::ids::{OrgId, SinkId};
-use crate::record::{DeliveryOrder, SealedSecret, SinkFilter, SinkKind, SinkStart};
+use crate::record::{
+    DeliveryOrder, Payload, Redaction, SealedSecret, SinkFilter, SinkKind, SinkStart,
+};
 
 /// Creates a sink with its cursor. Rejected with: `organization_not_found`, `quota_exceeded`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -38,6 +40,12 @@ pub struct CreateSink {
     /// See [`crate::record::Sink::unwrap_value`]. Requires cluster version 8 if set.
     #[n(9)]
     pub unwrap_value: Option<bool>,
+    /// See [`crate::record::Sink::payload`]. Requires cluster version 8 if set.
+    #[n(10)]
+    pub payload: Option<Payload>,
+    /// See [`crate::record::Sink::redaction`]. Requires cluster version 8 if set.
+    #[n(11)]
+    pub redaction: Option<Redaction>,
 }
 
 /// Updates a sink; `None` fields are unchanged. Rejected with: `not_found`, `precondition_failed`.
@@ -80,6 +88,12 @@ pub struct UpdateSink {
     /// See [`crate::record::Sink::unwrap_value`]. Requires cluster version 8 if set.
     #[n(10)]
     pub unwrap_value: Option<bool>,
+    /// See [`crate::record::Sink::payload`]. Requires cluster version 8 if set.
+    #[n(11)]
+    pub payload: Option<Payload>,
+    /// Replaces the redacted fields; empty lists end redaction. Requires cluster version 8 if set.
+    #[n(12)]
+    pub redaction: Option<Redaction>,
 }
 
 /// Deletes a sink with its credentials and cursor.

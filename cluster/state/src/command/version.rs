@@ -16,7 +16,7 @@
 //!               response headers of dead letters
 //!   version 8   diverged documents, the sending device in events, shared keys, devices without certificates,
 //!               unwrapping of peat-node's content, message IDs instead of rejection texts in idempotency
-//!               records
+//!               records, document images, redaction, checkpoints, repairs and verification of sinks
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -42,7 +42,8 @@
 //! Never change a command's minimum version afterward: the logs of running clusters depend on it.
 
 use super::{
-    Command, CreateFormation, Entitlement, EventBody, NewEvent, SequencedEvent, UpdateFormation,
+    Command, CreateFormation, Entitlement, EventBody, NewEvent, SequencedEvent, SinkUpdate,
+    StartJob, UpdateFormation,
 };
 use crate::record::{Peer, SinkFilter, SinkKind, SinkStart};
 
@@ -64,6 +65,10 @@ pub const PEAT_NODE_FROM: u16 = 8;
 /// The first cluster version in which idempotency records store a rejection's message ID and parameters
 /// instead of its text.
 pub const MESSAGE_IDS_FROM: u16 = 8;
+/// The first cluster version in which events can carry document images, for the `state` payload and redaction.
+pub const IMAGES_FROM: u16 = 8;
+/// The first cluster version in which sinks have checkpoints and warnings, and can be repaired and verified.
+pub const REPAIR_FROM: u16 = 8;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.
@@ -103,6 +108,24 @@ impl Command {
             | Command::RecordMembership(_)
             | Command::RewrapSecrets(_) => FIRST_VERSION,
             Command::ReopenEnrollment(_) => IDENTITY_FROM,
+            Command::CreateSink(c) if c.payload.is_some() || c.redaction.is_some() => {
+                sink_version(Some(&c.sink_type), None, true).max(IMAGES_FROM)
+            }
+            Command::UpdateSink(c) if c.payload.is_some() || c.redaction.is_some() => {
+                sink_version(c.sink_type.as_ref(), None, true).max(IMAGES_FROM)
+            }
+            Command::CommitCursors(c) if c.advances.iter().any(|one| one.checkpoint.is_some()) => {
+                REPAIR_FROM
+            }
+            Command::ReportSink(c) => match c.news {
+                SinkUpdate::Tried { .. } | SinkUpdate::CatchesUp(_) | SinkUpdate::Halted(_) => {
+                    DELIVERY_FROM
+                }
+                SinkUpdate::LacksImages(_) => IMAGES_FROM,
+                SinkUpdate::Lost { .. } | SinkUpdate::Warnings(_) => REPAIR_FROM,
+            },
+            Command::StartJob(StartJob::VerifySink { .. }) => REPAIR_FROM,
+            Command::ReportJob(c) if c.progress.comparison.is_some() => REPAIR_FROM,
             Command::CreateSink(c) if c.unwrap_value.is_some() => {
                 sink_version(Some(&c.sink_type), None, true).max(PEAT_NODE_FROM)
             }
@@ -132,8 +155,7 @@ impl Command {
             Command::RedriveLetters(_)
             | Command::DiscardLetters(_)
             | Command::SettleLetters(_)
-            | Command::SeekSink(_)
-            | Command::ReportSink(_) => DELIVERY_FROM,
+            | Command::SeekSink(_) => DELIVERY_FROM,
             Command::ChangeAccess(_) => IDENTITY_FROM,
             Command::UpdateSettings(c) => match c.releases_restored {
                 None => FIRST_VERSION,
@@ -208,6 +230,7 @@ impl NewEvent {
     /// Returns the version that a cluster must have for this event.
     pub fn minimum_version(&self) -> u16 {
         match self.body {
+            _ if self.images.is_some() => IMAGES_FROM,
             _ if self.wrapping.is_some() || self.too_deep.is_some() => PEAT_NODE_FROM,
             EventBody::Change { .. } | EventBody::Snapshot { .. } | EventBody::Tombstone => {
                 FIRST_VERSION

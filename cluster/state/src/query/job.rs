@@ -64,5 +64,6 @@ pub fn job_progress(reader: &dyn Reader, job: &Job) -> Result<JobProgress, ReadE
         done: job.total.saturating_sub(left.len() as u64),
         failed: refused.len() as u64,
         message: refused.first().map(|letter| letter.answer.clone()),
+        comparison: None,
     })
 }

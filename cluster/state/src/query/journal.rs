@@ -77,7 +77,7 @@ pub fn journal_row(
 
 /// Returns events above sequence `after`, in sequence.
 ///
-/// Returns at most `events_max` events and about `bytes_max` bytes of payload (patches), but at least one
+/// Returns at most `events_max` events and about `bytes_max` bytes of patches and images, but at least one
 /// event if any exists. If `after` is below the trimmed position, starts at the oldest remaining event.
 pub fn journal_events(
     reader: &dyn Reader,
@@ -95,7 +95,7 @@ pub fn journal_events(
     let range = (keys::journal(org, from), keys::organization_range(org).1);
     scan_records(reader, Space::Journal, &range, false, &mut |_, row: JournalRow| {
         for (sequence, event) in row.into_events(org, from) {
-            bytes = bytes.saturating_add(event.patches.len());
+            bytes = bytes.saturating_add(event.content_bytes());
             if found.len() >= events_max || (bytes > bytes_max && !found.is_empty()) {
                 return false;
             }

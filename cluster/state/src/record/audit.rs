@@ -164,6 +164,9 @@ pub enum AuditAction {
     /// The leader suspended or disabled a sink; the target ends with the cause.
     #[n(38)]
     HaltSink,
+    /// The leader rewound a sink because its destination lost data; the target ends with the reason.
+    #[n(81)]
+    RepairSink,
     /// An identity provider was added.
     #[n(40)]
     CreateProvider,

@@ -5,6 +5,8 @@ use serde::Serialize;
 
 /// Number of delivery attempts retained per sink; older ones are dropped.
 pub const ATTEMPTS_KEPT: usize = 100;
+/// Number of repairs retained per sink; older ones remain only in the audit log.
+pub const REPAIRS_KEPT: usize = 10;
 
 /// Why and when a sink was halted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize)]
@@ -109,4 +111,30 @@ pub struct SinkHistory {
     /// When the sink last recovered from a halt or a failure, in Unix ms.
     #[n(1)]
     pub recovered_at: Option<u64>,
+    /// At most [`REPAIRS_KEPT`], oldest first. Since version 8.
+    #[n(2)]
+    pub repairs: Option<Vec<Repair>>,
+    /// Problems with the destination that don't stop delivery; `None` instead of an empty list. Since version 8.
+    #[n(3)]
+    pub warnings: Option<Vec<String>>,
+}
+
+/// The record of a sink being rewound because its destination lost data or held another gateway's.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Repair {
+    /// Unix time in ms at which the repair started.
+    #[n(0)]
+    pub at: u64,
+    /// What was wrong with the destination.
+    #[n(1)]
+    pub reason: String,
+    /// The sequence after which delivery resumed.
+    #[n(2)]
+    pub after: u64,
+    /// The sequence that the sink had acknowledged.
+    #[n(3)]
+    pub through: u64,
+    /// Whether the destination received document snapshots instead of the journal's events.
+    #[n(4)]
+    pub by_snapshot: bool,
 }

@@ -3,11 +3,13 @@
 use minicbor::{Decode, Encode};
 
 use super::AuditHead;
-use crate::ids::{OrgId, SinkId};
+use crate::ids::{AppId, DocumentKey, OrgId, SinkId};
 
 /// Maximum number of jobs retained per organization, or for the cluster. An additional job evicts the
 /// oldest finished one.
 pub const JOBS_KEPT: usize = 50;
+/// Maximum number of differences that a [`Comparison`] lists. Further ones are only counted.
+pub const DIFFERENCES_KEPT: usize = 100;
 
 /// A job, running or finished.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -21,7 +23,7 @@ pub struct Job {
     /// What the job does.
     #[n(2)]
     pub task: JobTask,
-    /// Total number of items to process: dead letters, entries or snapshots.
+    /// Total number of items to process: dead letters, entries, snapshots or documents.
     #[n(3)]
     pub total: u64,
     /// The job's progress.
@@ -57,6 +59,16 @@ pub enum JobTask {
     /// Instructs the members to save a snapshot to their backup directories.
     #[n(2)]
     Backup,
+    /// Compares a sink's destination with the gateway's documents. Since version 8.
+    #[n(3)]
+    VerifySink {
+        /// The sink whose destination is read.
+        #[n(0)]
+        sink_id: SinkId,
+        /// Whether documents that differ are delivered again.
+        #[n(1)]
+        repair: bool,
+    },
 }
 
 /// A job's progress.
@@ -74,6 +86,58 @@ pub struct JobProgress {
     /// Human-readable result, or the first error.
     #[n(3)]
     pub message: Option<String>,
+    /// The result of a [`JobTask::VerifySink`]. Since version 8.
+    #[n(4)]
+    pub comparison: Option<Comparison>,
+}
+
+/// The result of comparing a destination with the gateway, in documents.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Comparison {
+    /// Documents that were equal.
+    #[n(0)]
+    pub equal: u64,
+    /// Documents that differed, including any that were then repaired.
+    #[n(1)]
+    pub different: u64,
+    /// Documents that differed, and were equal after the repair.
+    #[n(2)]
+    pub repaired: u64,
+    /// Documents that weren't compared because their latest event was still being delivered.
+    #[n(3)]
+    pub skipped: u64,
+    /// The first [`DIFFERENCES_KEPT`] documents that differed.
+    #[n(4)]
+    pub differences: Vec<Difference>,
+}
+
+/// A document on which a destination and the gateway disagree.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Difference {
+    /// The document's formation.
+    #[n(0)]
+    pub app_id: AppId,
+    /// The document's key.
+    #[n(1)]
+    pub document: DocumentKey,
+    /// How the destination differs.
+    #[n(2)]
+    pub kind: DifferenceKind,
+}
+
+/// How a destination's copy of a document differs from the gateway's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum DifferenceKind {
+    /// The destination lacks the document.
+    #[n(0)]
+    Missing,
+    /// The destination has another version of the document.
+    #[n(1)]
+    Different,
+    /// The destination has a document that the gateway doesn't have, or that is deleted.
+    #[n(2)]
+    Extra,
 }
 
 /// Whether a job is running, or how it finished.

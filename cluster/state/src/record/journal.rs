@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
+use super::Images;
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 
@@ -59,6 +60,16 @@ pub struct JournalEvent {
     pub provenance: Option<Provenance>,
     /// How to unwrap `patches`; `None` if peat-node's wrapper isn't involved. Since version 8.
     pub wrapping: Option<Wrapping>,
+    /// The document before and after the event; `None` unless one of the organization's sinks
+    /// [needed them](super::Sink::needs_images) at the time. Since version 8.
+    pub images: Option<Images>,
+}
+
+impl JournalEvent {
+    /// Returns the size of the patches and images, which make up most of a large event.
+    pub fn content_bytes(&self) -> usize {
+        self.patches.len() + self.images.as_ref().map_or(0, Images::bytes)
+    }
 }
 
 /// How an event differs for sinks that unwrap peat-node's `{"value": "<JSON text>"}`.
@@ -143,6 +154,9 @@ pub struct RunEvent {
     /// Becomes [`JournalEvent::wrapping`] when the run is read.
     #[n(2)]
     pub wrapping: Option<Wrapping>,
+    /// Becomes [`JournalEvent::images`] when the run is read.
+    #[n(3)]
+    pub images: Option<Images>,
 }
 
 impl JournalRow {
@@ -159,6 +173,7 @@ impl JournalRow {
                 change_hash: event.change_hash,
                 patches: event.patches,
                 wrapping: event.wrapping,
+                images: event.images,
             }],
             provenance: event.provenance,
         };
@@ -216,7 +231,7 @@ impl EventRun {
         let numbered = (document_sequence..).zip(events);
         let left = numbered.skip(usize::try_from(skipped).unwrap_or(usize::MAX));
         left.map(move |(document_sequence, event)| {
-            let RunEvent { change_hash, patches, wrapping } = event;
+            let RunEvent { change_hash, patches, wrapping, images } = event;
             JournalEvent {
                 event_id: event_id(org, &app_id, &document, kind, &change_hash),
                 app_id: app_id.clone(),
@@ -229,6 +244,7 @@ impl EventRun {
                 patches,
                 provenance: provenance.clone(),
                 wrapping,
+                images,
             }
         })
     }

@@ -14,11 +14,13 @@ mod enrollment;
 mod formation;
 mod forwarding;
 mod idempotency;
+mod images;
 mod job;
 mod journal;
 mod last_change;
 mod membership;
 mod organization;
+mod payload;
 mod provider;
 mod role;
 mod rule;
@@ -44,7 +46,9 @@ pub use dead_letter::{
     DEAD_LETTER_BYTES_MAX, DEAD_LETTERS_MAX, DeadLetter, DeadLetterCount, DeadLetterSelector,
     DeadLetterState, RESPONSE_BYTES_MAX, ResponseHeader,
 };
-pub use delivery::{ATTEMPTS_KEPT, Attempt, DeliveryFailure, Halt, HaltCause, SinkHistory};
+pub use delivery::{
+    ATTEMPTS_KEPT, Attempt, DeliveryFailure, Halt, HaltCause, REPAIRS_KEPT, Repair, SinkHistory,
+};
 pub use divergence::{
     ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
 };
@@ -62,13 +66,18 @@ pub use formation::{
 };
 pub use forwarding::{Forwarding, ForwardingSettings};
 pub use idempotency::IdempotencyRecord;
-pub use job::{JOBS_KEPT, Job, JobProgress, JobState, JobTask};
+pub use images::{Images, Splice};
+pub use job::{
+    Comparison, DIFFERENCES_KEPT, Difference, DifferenceKind, JOBS_KEPT, Job, JobProgress,
+    JobState, JobTask,
+};
 pub use journal::{
     EventKind, EventRun, JournalEvent, JournalRow, Provenance, RunEvent, Wrapping, event_id,
 };
 pub use last_change::LastChange;
 pub use membership::RemovedNode;
 pub use organization::{Organization, OrganizationCounters, OrganizationQuotas, OrganizationRow};
+pub use payload::{Payload, Redaction};
 pub use provider::{GROUPS_MAX, PROVIDER_SETTINGS_BYTES_MAX, PROVIDERS_MAX, Person, Provider};
 pub use role::{
     BINDINGS_MAX, Grant, GrantError, Grantee, PERSON_NAME_BYTES_MAX, Role, RoleBinding, Stamp,
@@ -81,8 +90,8 @@ pub use rule::{
 pub use sealing::{KeyRewrap, NodeKeys};
 pub use secret::SealedSecret;
 pub use sink::{
-    CURSOR_RANGES_MAX, Cursor, DeliveryOrder, FILTER_ENTRIES_MAX, SINK_SETTINGS_BYTES_MAX,
-    SINK_TEXT_BYTES_MAX, Sink, SinkFilter, SinkKind, SinkStart,
+    CHECKPOINT_BYTES_MAX, CURSOR_RANGES_MAX, Cursor, DeliveryOrder, FILTER_ENTRIES_MAX,
+    SINK_SETTINGS_BYTES_MAX, SINK_TEXT_BYTES_MAX, Sink, SinkFilter, SinkKind, SinkStart,
 };
 
 #[doc(hidden)]

@@ -3,11 +3,13 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::{DeadLetterCount, DeliveryFailure, EventKind, Halt, LastChange};
+use super::{DeadLetterCount, DeliveryFailure, EventKind, Halt, LastChange, Payload, Redaction};
 use crate::ids::{AppId, DocumentKey, Epoch, OrgId, SinkId};
 
 /// Maximum number of acknowledged ranges above the watermark that a cursor holds.
 pub const CURSOR_RANGES_MAX: usize = 256;
+/// Maximum size in bytes of a [`Cursor::checkpoint`]. A longer one isn't stored.
+pub const CHECKPOINT_BYTES_MAX: usize = 2048;
 
 /// Maximum number of entries in each list of a [`SinkFilter`]; more are rejected with `invalid_filter`.
 pub const FILTER_ENTRIES_MAX: usize = 256;
@@ -62,6 +64,19 @@ pub struct Sink {
     /// Whether events show the JSON inside peat-node's `value` wrapper; `None` is false. Since version 8.
     #[n(13)]
     pub unwrap_value: Option<bool>,
+    /// How events describe their documents; `None` is [`Payload::Patches`]. Since version 8.
+    #[n(14)]
+    pub payload: Option<Payload>,
+    /// The fields to drop or hash; `None` instead of empty lists. Since version 8.
+    #[n(15)]
+    pub redaction: Option<Redaction>,
+}
+
+impl Sink {
+    /// Whether the sink's events are built from [`super::Images`].
+    pub fn needs_images(&self) -> bool {
+        self.payload == Some(Payload::State) || self.redaction.is_some()
+    }
 }
 
 /// How a document's later events are handled after the destination rejects one.
@@ -196,8 +211,8 @@ pub struct Cursor {
     /// The count of the sink's dead letters; `None` if there are none. Since version 6.
     #[n(4)]
     pub letters: Option<DeadLetterCount>,
-    /// The first and last sequence of the events trimmed during the sink's last halt. The sink received the
-    /// documents' content instead of these events. Since version 6.
+    /// The first and last sequence of the latest events that were skipped, because they were trimmed or lacked
+    /// the images that the sink needs. The sink received the documents' content instead. Since version 6.
     #[n(5)]
     pub missed: Option<(u64, u64)>,
     /// Up to this sequence, the sink receives current document content instead of journal events. Since
@@ -210,6 +225,14 @@ pub struct Cursor {
     /// The ongoing delivery failure, as last reported by the leader. Since version 6.
     #[n(8)]
     pub trouble: Option<DeliveryFailure>,
+    /// The lowest position that the sink has started from, and so where a full repair starts; `None` is 0.
+    /// Since version 8.
+    #[n(9)]
+    pub origin: Option<u64>,
+    /// The destination's own description of what it has acknowledged, from which it can tell later that it
+    /// has lost data. Opaque to the state machine. Since version 8.
+    #[n(10)]
+    pub checkpoint: Option<String>,
 }
 
 impl Cursor {

@@ -30,8 +30,13 @@ pub(crate) fn commands(cluster: &Cluster, fence: Fence, id: &str) -> [Command; 7
     let revision =
         query::forwarding(rows, owner().as_ref()).expect(read).map_or(0, |found| found.revision);
     let index = query::jobs(rows, owner().as_ref()).expect(read).last().map_or(0, |job| job.index);
-    let progress =
-        JobProgress { state: JobState::Done, done: 2, failed: 0, message: Some("intact".into()) };
+    let progress = JobProgress {
+        state: JobState::Done,
+        done: 2,
+        failed: 0,
+        message: Some("intact".into()),
+        comparison: None,
+    };
     [
         Command::RecordAccesses(RecordAccesses { accesses: vec![access] }),
         Command::SignAudit(SignAudit {

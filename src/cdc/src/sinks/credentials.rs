@@ -61,6 +61,9 @@ pub struct SinkCredentials {
     /// The client certificate's private key, in PEM format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_key: Option<SecretText>,
+    /// The HMAC key for hashed fields, for any sink type. It is never sent to the destination.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hash_key: Option<SecretText>,
 }
 
 impl SinkCredentials {

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use peat_gateway_state::command::RepairFrom;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use peat_gateway_state::record::{JournalEvent, ResponseHeader};
 use thiserror::Error;
+use tokio::sync::mpsc;
 
 /// Timeout for connecting to a server, including DNS resolution and the TLS handshake.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,7 +82,7 @@ impl Receipt {
 pub enum FailureClass {
     /// A temporary problem. The lane retries after a short backoff.
     Transient,
-    /// The destination rejects one of these events. That event is dead-lettered.
+    /// The destination rejects one of these events. That event is dead-lettered if others are accepted meanwhile.
     Rejected,
     /// The destination is unavailable. All lanes back off.
     Down,
@@ -114,12 +116,30 @@ pub struct Failure {
     pub(crate) headers: Option<Vec<ResponseHeader>>,
     /// The delay that the destination requested before the next attempt.
     pub(crate) retry_after: Option<Duration>,
+    /// Set if the destination no longer has everything that it acknowledged.
+    pub(crate) loss: Option<Box<Loss>>,
+}
+
+/// How to repair a destination that has lost data, or that holds another gateway's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Loss {
+    /// Where delivery must resume.
+    pub(crate) from: RepairFrom,
+    /// The [`Destination::checkpoint`] for what the destination still has, if anything.
+    pub(crate) checkpoint: Option<String>,
 }
 
 impl Failure {
     /// Builds a failure.
     pub fn new(class: FailureClass, reason: impl Into<String>) -> Self {
-        Self { class, reason: reason.into(), status: None, headers: None, retry_after: None }
+        Self {
+            class,
+            reason: reason.into(),
+            status: None,
+            headers: None,
+            retry_after: None,
+            loss: None,
+        }
     }
 
     /// Builds the failure for an unavailable destination.
@@ -127,10 +147,37 @@ impl Failure {
         Self::new(FailureClass::Down, reason)
     }
 
+    /// Builds the failure for a destination that has lost data. The sink is rewound and its destination reopened.
+    pub(crate) fn lost(reason: impl Into<String>, loss: Loss) -> Self {
+        Self { loss: Some(Box::new(loss)), ..Self::down(reason) }
+    }
+
     /// Builds the failure for a server that didn't respond within [`RESPONSE_TIMEOUT`].
     pub(crate) fn timeout() -> Self {
         Self::down(format!("the server did not respond within {} s", RESPONSE_TIMEOUT.as_secs()))
     }
+}
+
+/// What a destination holds of one document.
+#[derive(Clone, Debug)]
+pub struct Stored {
+    /// The document's formation.
+    pub app: AppId,
+    /// The document's key.
+    pub document: DocumentKey,
+    /// The destination's copy.
+    pub content: StoredContent,
+}
+
+/// A destination's copy of a document.
+#[derive(Clone, Debug)]
+pub enum StoredContent {
+    /// An event from a log, as the [`Delivery::body`] that was sent.
+    Event(Bytes),
+    /// The whole document as JSON text, in any formatting.
+    Document(String),
+    /// A record of the document's deletion.
+    Deleted,
 }
 
 /// Receives a sink's events in batches. Each sink type has an implementation.
@@ -142,4 +189,35 @@ pub trait Destination: Send + Sync {
     ///
     /// If the future is dropped, the events may or may not have arrived.
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>>;
+
+    /// Describes what the destination has acknowledged so far, in at most
+    /// [`CHECKPOINT_BYTES_MAX`](peat_gateway_state::record::CHECKPOINT_BYTES_MAX). The description is committed with
+    /// the cursor and passed to the next [`Open::open`](super::Open::open), so that a loss is noticed after a
+    /// failover too. `None` keeps the committed checkpoint.
+    fn checkpoint(&self) -> Option<String> {
+        None
+    }
+
+    /// Checks that the destination still has what it acknowledged, and returns warnings about problems that don't
+    /// stop delivery. Called at startup and every few seconds, possibly during a delivery.
+    ///
+    /// A delivery must report a loss too, if writing would hide that loss from the next check.
+    fn check(&self) -> BoxFuture<'_, Result<Vec<String>, Failure>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Sends everything that the destination holds of the organization's documents in these formations to `found`.
+    /// A later item for a document supersedes an earlier one. Returns `None` if the destination can't be read.
+    fn read_back<'a>(
+        &'a self,
+        _formations: &'a [AppId],
+        _found: mpsc::Sender<Stored>,
+    ) -> Option<BoxFuture<'a, Result<(), Failure>>> {
+        None
+    }
+
+    /// Returns a document's JSON as the destination would store it, for destinations that can't store every value.
+    fn storable(&self, document: String) -> String {
+        document
+    }
 }

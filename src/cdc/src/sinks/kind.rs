@@ -10,6 +10,7 @@ use peat_gateway_config::Secret;
 use peat_gateway_state::ReadError;
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, OrgId};
 use peat_gateway_state::query::JournaledEvent;
+use peat_gateway_state::record::Payload;
 use thiserror::Error;
 
 use super::Destination;
@@ -65,8 +66,16 @@ pub struct OpenContext<'o> {
     pub epoch: Epoch,
     /// The node's configuration.
     pub node: &'o NodeSettings,
-    /// The organization's documents.
+    /// The organization's documents, unwrapped and redacted like the sink's events.
     pub documents: Documents,
+    /// How the sink's events describe their documents.
+    pub payload: Payload,
+    /// The committed [`Destination::checkpoint`]. It may describe an earlier round or earlier settings of the sink.
+    pub checkpoint: Option<String>,
+    /// Identifies the history that the sequences belong to. It changes if the cluster is recreated or restored, or the
+    /// organization is recreated. `None` if the destination can't be repaired, as outside delivery or before cluster
+    /// version 8. Such a destination must never report a loss.
+    pub lineage: Option<String>,
 }
 
 /// Returns a document's current state as a snapshot or tombstone, or `None` if its formation was deleted.
@@ -83,7 +92,17 @@ impl<'o> OpenContext<'o> {
     ) -> Self {
         let (writer, documents) =
             ("test".to_owned(), Arc::new(|_: &AppId, _: &DocumentKey| Ok(None)));
-        Self { org, writer, credentials, epoch: Epoch(0), node, documents }
+        Self {
+            org,
+            writer,
+            credentials,
+            epoch: Epoch(0),
+            node,
+            documents,
+            payload: Payload::Patches,
+            checkpoint: None,
+            lineage: None,
+        }
     }
 }
 

@@ -40,8 +40,10 @@ use peat_gateway_api_types as api_types;
 use serde::{Deserialize, Serialize};
 
 pub use credential_check::validate_credentials;
+pub(crate) use destination::Loss;
 pub use destination::{
-    AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, Receipt, TEST_KIND,
+    AUDIT_KIND, Delivery, DeliveryLimits, Destination, Failure, FailureClass, Receipt, Stored,
+    StoredContent, TEST_KIND,
 };
 pub use kind::NodeSettings;
 pub use kind::{Documents, Invalid, Kind, Open, OpenContext};

@@ -4,10 +4,11 @@ use std::future::Future;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use tokio::sync::Mutex;
+use peat_gateway_state::ids::AppId;
+use tokio::sync::{Mutex, mpsc};
 
 use super::destination::RESPONSE_TIMEOUT;
-use super::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
+use super::{Delivery, DeliveryLimits, Destination, Failure, Receipt, Stored};
 
 /// A server that accepts batches over one connection.
 pub(super) trait Server: Send + Sync + Sized + 'static {
@@ -27,6 +28,28 @@ pub(super) trait Server: Send + Sync + Sized + 'static {
         batch: &[Delivery],
     ) -> impl Future<Output = Result<Receipt, Failure>> + Send;
 
+    /// See [`Destination::checkpoint`].
+    fn checkpoint(&self) -> Option<String>;
+
+    /// See [`Destination::check`]. Never runs concurrently with [`Server::write`].
+    fn check(
+        &self,
+        connection: &mut Self::Connection,
+    ) -> impl Future<Output = Result<Vec<String>, Failure>> + Send;
+
+    /// See [`Destination::read_back`].
+    fn read_back(
+        &self,
+        connection: &mut Self::Connection,
+        formations: &[AppId],
+        found: mpsc::Sender<Stored>,
+    ) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// See [`Destination::storable`].
+    fn storable(&self, document: String) -> String {
+        document
+    }
+
     /// Returns the destination that delivers to this server.
     fn into_destination(self) -> Arc<dyn Destination> {
         Arc::new(Session { server: self, connection: Mutex::default() })
@@ -41,6 +64,17 @@ struct Session<S: Server> {
     connection: Mutex<Option<S::Connection>>,
 }
 
+impl<S: Server> Session<S> {
+    /// Takes the connection out of its slot, or connects. A failed or canceled operation then drops the connection,
+    /// so that none of its data is sent later.
+    async fn take(&self, slot: &mut Option<S::Connection>) -> Result<S::Connection, Failure> {
+        match slot.take() {
+            Some(connection) => Ok(connection),
+            None => with_timeout(Box::pin(self.server.connect())).await,
+        }
+    }
+}
+
 impl<S: Server> Destination for Session<S> {
     fn limits(&self) -> DeliveryLimits {
         DeliveryLimits {
@@ -53,16 +87,41 @@ impl<S: Server> Destination for Session<S> {
 
     fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
         Box::pin(async move {
-            // A failed or canceled attempt drops the connection, so that none of its data is sent later.
-            let cached = self.connection.lock().await.take();
-            let mut connection = match cached {
-                Some(connection) => connection,
-                None => with_timeout(Box::pin(self.server.connect())).await?,
-            };
+            let mut slot = self.connection.lock().await;
+            let mut connection = self.take(&mut slot).await?;
             let receipt = self.server.write(&mut connection, batch).await?;
-            *self.connection.lock().await = Some(connection);
+            *slot = Some(connection);
             Ok(receipt)
         })
+    }
+
+    fn checkpoint(&self) -> Option<String> {
+        self.server.checkpoint()
+    }
+
+    fn check(&self) -> BoxFuture<'_, Result<Vec<String>, Failure>> {
+        Box::pin(async move {
+            let mut slot = self.connection.lock().await;
+            let mut connection = self.take(&mut slot).await?;
+            let warnings = self.server.check(&mut connection).await?;
+            *slot = Some(connection);
+            Ok(warnings)
+        })
+    }
+
+    fn read_back<'a>(
+        &'a self,
+        formations: &'a [AppId],
+        found: mpsc::Sender<Stored>,
+    ) -> Option<BoxFuture<'a, Result<(), Failure>>> {
+        Some(Box::pin(async move {
+            let mut connection = self.take(&mut None).await?;
+            self.server.read_back(&mut connection, formations, found).await
+        }))
+    }
+
+    fn storable(&self, document: String) -> String {
+        self.server.storable(document)
     }
 }
 

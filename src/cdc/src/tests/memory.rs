@@ -96,6 +96,8 @@ impl MemoryJournal {
             name: None,
             credentials_set_at: None,
             unwrap_value: None,
+            payload: None,
+            redaction: None,
         };
         let mut state = self.state.lock().unwrap();
         state.sinks.insert(sink_id(), sink.clone());
@@ -129,6 +131,7 @@ impl MemoryJournal {
                 patches: format!("[{{\n\t\"op\": \"set {sequence}\"}}]").into_bytes(),
                 provenance: None,
                 wrapping: None,
+                images: None,
             };
             state.events.push(JournaledEvent { sequence, event });
         }

@@ -109,11 +109,19 @@ fn verify(view: &dyn Reader, job: &Job, head: AuditHead) -> Result<JobProgress, 
 
 fn finished(done: u64, result: Result<String, String>) -> JobProgress {
     match result {
-        Ok(message) => {
-            JobProgress { state: JobState::Done, done, failed: 0, message: Some(message) }
-        }
-        Err(message) => {
-            JobProgress { state: JobState::Failed, done, failed: 1, message: Some(message) }
-        }
+        Ok(message) => JobProgress {
+            state: JobState::Done,
+            done,
+            failed: 0,
+            message: Some(message),
+            comparison: None,
+        },
+        Err(message) => JobProgress {
+            state: JobState::Failed,
+            done,
+            failed: 1,
+            message: Some(message),
+            comparison: None,
+        },
     }
 }

@@ -34,6 +34,7 @@ fn change(cluster: &Memory, document: &mut AutoCommit, value: i64) {
                     bytes: change.raw_bytes().to_vec(),
                 },
                 wrapping: None,
+                images: None,
                 too_deep: None,
             })
         })
@@ -113,6 +114,8 @@ async fn the_journal_is_read_in_pages_and_lag_is_counted() {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        payload: None,
+        redaction: None,
     };
     let sink: SinkId = service.sinks.create(&call(), "acme", new).await.unwrap().value.sink.sink_id;
     let mut document = AutoCommit::new();

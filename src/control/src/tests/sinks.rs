@@ -22,6 +22,8 @@ fn webhook(url: &str, credentials: Option<SinkCredentials>) -> NewSink {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        payload: None,
+        redaction: None,
     }
 }
 
@@ -201,6 +203,8 @@ async fn credentials_cannot_be_removed() {
     let token = SecretText::new("t");
     let new = NewSink {
         unwrap_value: None,
+        payload: None,
+        redaction: None,
         name: None,
         sink_type: SinkKind::Nats { url: String::new(), subject_prefix: "cdc".to_owned() },
         filter: SinkFilter::default(),

@@ -64,6 +64,7 @@ pub(crate) fn of_change(
         actor: change.actor_id().to_hex_string(),
         patches: patches.into_bytes(),
         wrapping,
+        images: None,
         body: EventBody::Change {
             deps: change.deps().iter().map(|dep| Hash32(dep.0)).collect(),
             bytes: change.raw_bytes().to_vec(),
@@ -105,6 +106,7 @@ fn of_state(document: &Automerge, hash: Hash32, body: EventBody) -> NewEvent {
         patches: json::content_text(document).into_bytes(),
         body,
         wrapping: wrapping(document),
+        images: None,
         too_deep: None,
     }
 }
@@ -127,6 +129,7 @@ pub(crate) fn of_versions(
         patches: content.into_bytes(),
         body: EventBody::Versions { hashes, divergence, summary },
         wrapping: wrapping(document),
+        images: None,
         too_deep: None,
     }
 }
@@ -139,6 +142,7 @@ pub(crate) fn of_tombstone(payload: &[u8], deleted_by: String) -> NewEvent {
         patches: b"[]".to_vec(),
         body: EventBody::Tombstone,
         wrapping: None,
+        images: None,
         too_deep: None,
     }
 }

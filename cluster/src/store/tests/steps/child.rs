@@ -57,6 +57,7 @@ pub(super) fn entry(index: u64) -> Entry {
                 patches: b"[]".to_vec(),
                 body: EventBody::Change { deps: vec![], bytes: vec![index as u8; 300] },
                 wrapping: None,
+                images: None,
                 too_deep: None,
             };
             let batch = DocumentBatch {

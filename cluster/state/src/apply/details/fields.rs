@@ -6,8 +6,8 @@ use crate::ids::{AppId, OrgId, ScopedId, SinkId, TokenId};
 use crate::query;
 use crate::record::{
     AdmissionRule, ClusterSettings, DeliveryOrder, EnrollmentPolicy, EnrollmentToken, Formation,
-    FormationStatus, Forwarding, MeshAccess, Organization, Provider, SealedSecret, Sink, Tier,
-    Upgrade, permission,
+    FormationStatus, Forwarding, MeshAccess, Organization, Payload, Provider, SealedSecret, Sink,
+    Tier, Upgrade, permission,
 };
 use crate::space::{ReadError, Reader};
 
@@ -140,6 +140,9 @@ fn sink(sink: Sink, sealed: Option<SealedSecret>) -> Fields {
         ("order", order.to_owned()),
         ("attempts_max", list(sink.attempts_max)),
         ("unwrap_value", list(sink.unwrap_value)),
+        ("payload", list(sink.payload.map(Payload::word))),
+        ("redact.drop", list(sink.redaction.iter().flat_map(|redaction| &redaction.drop))),
+        ("redact.hash", list(sink.redaction.iter().flat_map(|redaction| &redaction.hash))),
         credentials(sealed),
     ]
 }

@@ -109,6 +109,11 @@ fn given(command: &Command) -> Vec<AuditDetail> {
         Command::DiscardLetters(c) => vec![reason(&c.reason)],
         Command::StartJob(StartJob::Verify(_)) => vec![AuditDetail::new("started", "verify")],
         Command::StartJob(StartJob::Backup) => vec![AuditDetail::new("started", "backup")],
+        Command::StartJob(StartJob::VerifySink { sink_id, repair, .. }) => vec![
+            AuditDetail::new("started", "verify_sink"),
+            AuditDetail::new("sink", sink_id.as_str()),
+            AuditDetail::new("repair", if *repair { "true" } else { "false" }),
+        ],
         Command::CancelJob(c) => vec![AuditDetail::new("cancelled", c.index)],
         _ => Vec::new(),
     }

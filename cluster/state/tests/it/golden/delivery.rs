@@ -23,7 +23,14 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("full", &trouble);
     samples.add("full", &staged);
     samples.add("full", &attempts[0]);
-    samples.add("full", &SinkHistory { attempts: attempts.clone(), recovered_at: Some(7) });
+    samples.add(
+        "full",
+        &SinkHistory {
+            attempts: attempts.clone(),
+            recovered_at: Some(7),
+            ..SinkHistory::default()
+        },
+    );
     samples.add("staged", &RejectedEvent { staged: Some(staged), ..make::refused(3, 1, "no") });
     samples.add("halted", &Sink { attempts_max: Some(3), halt: Some(halt), ..sink() });
     samples.add("attempts", &CreateSink { attempts_max: Some(3), ..make::new_sink("acme", "S2") });

@@ -9,7 +9,10 @@ use crate::support::make;
 pub(super) fn add(samples: &mut Samples) {
     samples.add_variants(&[Wrapping::Wrapped, Wrapping::Changed(b"[]".to_vec())]);
     let wrapping = Some(Wrapping::Wrapped);
-    samples.add("wrapped", &RunEvent { change_hash: make::hash("h"), patches: vec![], wrapping });
+    samples.add(
+        "wrapped",
+        &RunEvent { change_hash: make::hash("h"), patches: vec![], wrapping, images: None },
+    );
     samples.add("deep", &Document { too_deep: Some(true), ..Document::default() });
     samples.add("uncertified", &Peer { uncertified: Some(true), ..make::peer(1, 5) });
     let unwrap_value = Some(true);

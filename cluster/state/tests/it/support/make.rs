@@ -147,6 +147,8 @@ pub(crate) fn new_sink(org_id: &str, id: &str) -> CreateSink {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        payload: None,
+        redaction: None,
     }
 }
 
@@ -167,6 +169,8 @@ pub(crate) fn sink_change(org_id: &str, id: &str) -> UpdateSink {
         attempts_max: None,
         name: None,
         unwrap_value: None,
+        payload: None,
+        redaction: None,
     }
 }
 
@@ -204,6 +208,7 @@ pub(crate) fn change(name: &str, deps: &[&str]) -> NewEvent {
             bytes: name.as_bytes().to_vec(),
         },
         wrapping: None,
+        images: None,
         too_deep: None,
     }
 }
@@ -220,6 +225,7 @@ pub(crate) fn snapshot(head: &str, saved: &[u8]) -> NewEvent {
             saved: saved.to_vec(),
         },
         wrapping: None,
+        images: None,
         too_deep: None,
     }
 }
@@ -237,6 +243,7 @@ pub(crate) fn extension(head: &str, deps: &[&str]) -> NewEvent {
             changes: format!("+{head}").into_bytes(),
         },
         wrapping: None,
+        images: None,
         too_deep: None,
     }
 }
@@ -248,6 +255,7 @@ pub(crate) fn tombstone(payload: &str) -> NewEvent {
         patches: b"[]".to_vec(),
         body: EventBody::Tombstone,
         wrapping: None,
+        images: None,
         too_deep: None,
     }
 }
@@ -274,6 +282,7 @@ pub(crate) fn advance(
         acknowledged,
         ahead: ahead.to_vec(),
         round: None,
+        checkpoint: None,
     }
 }
 
