@@ -34,10 +34,14 @@ fn attributes(org: &OrgId, delivery: &Delivery) -> [(&'static str, String); 8] {
         AUDIT_KIND => {
             (format!("/audit/{}", delivery.document), "dev.peat.audit.entry.v1".to_owned())
         }
-        kind => (
-            format!("/orgs/{org}/formations/{}", delivery.app),
-            format!("dev.peat.document.{kind}.v1"),
-        ),
+        kind => {
+            // A type implies the shape of the data, so the two payloads never share one.
+            let shape = if has_state_payload(&delivery.body) { "state" } else { kind };
+            (
+                format!("/orgs/{org}/formations/{}", delivery.app),
+                format!("dev.peat.document.{shape}.v1"),
+            )
+        }
     };
     [
         ("specversion", "1.0".to_owned()),
@@ -50,4 +54,29 @@ fn attributes(org: &OrgId, delivery: &Delivery) -> [(&'static str, String); 8] {
         // The sequence extension compares values lexicographically.
         ("sequence", format!("{:020}", delivery.sequence)),
     ]
+}
+
+/// Whether an event has the `state` payload. Only the start of the body is read: the field that identifies
+/// the payload precedes any document content, and can't appear inside a string, where quotes are escaped.
+fn has_state_payload(body: &[u8]) -> bool {
+    let payload_at = |at: usize| match &body[at..] {
+        rest if rest.starts_with(br#","collection":"#) => Some(true),
+        rest if rest.starts_with(br#","patches":"#) => Some(false),
+        _ => None,
+    };
+    (0..body.len()).find_map(payload_at).unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::has_state_payload;
+
+    #[test]
+    fn keys_and_content_are_not_mistaken_for_the_payload() {
+        let state =
+            br#"{"document_id":"a:,\"patches\":","collection":"a","after":{"b":1,"patches":2}}"#;
+        let patches = br#"{"document_id":"a:,\"collection\":","patches":{"b":1,"collection":2}}"#;
+        assert!(has_state_payload(state));
+        assert!(!has_state_payload(patches));
+    }
 }
