@@ -63,6 +63,7 @@ pub struct DocumentBatch {
 
 /// An inline event, or a reference to its staged parts.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[expect(clippy::large_enum_variant, reason = "nearly every event is inline")]
 pub enum SequencedEvent {
     /// The event itself.
     #[n(0)]

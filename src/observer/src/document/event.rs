@@ -8,11 +8,11 @@ use peat_gateway_mesh::{json, patches, value_wrapper};
 use peat_gateway_state::codec;
 use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::Hash32;
-use peat_gateway_state::record::{Divergence, Wrapping};
+use peat_gateway_state::record::{Divergence, Images, Wrapping};
 use sha2::{Digest, Sha256};
 
 /// An event's overhead in a command, besides its bytes and patches: hashes, actor and framing.
-const EVENT_BYTES_FIXED: usize = 160;
+const EVENT_BYTES_FIXED: usize = 192;
 
 /// How a document stores its content.
 #[derive(Clone, Copy, Eq, PartialEq)]
@@ -195,5 +195,6 @@ pub(crate) fn encoded_bytes(event: &NewEvent) -> usize {
         Some(Wrapping::Changed(patches)) => patches.len(),
         Some(Wrapping::Wrapped) | None => 0,
     };
-    EVENT_BYTES_FIXED + event.actor.len() + event.patches.len() + unwrapped + body
+    let images = event.images.as_ref().map_or(0, Images::bytes);
+    EVENT_BYTES_FIXED + event.actor.len() + event.patches.len() + unwrapped + images + body
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod chunks;
 pub(super) mod event;
+pub(super) mod images;
 pub(super) mod replica;
 pub(super) mod rule;
 pub(super) mod stored;

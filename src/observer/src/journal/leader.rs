@@ -7,7 +7,7 @@ use peat_gateway_leader::LeaderWork;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::record::{Divergence, Document, Peer, Revocation};
+use peat_gateway_state::record::{Divergence, Document, Peer, Revocation, Sink};
 use peat_gateway_state::space::{ReadError, Reader, Space};
 use peat_gateway_state::{Actor, Command, Outcome, keys, query};
 
@@ -159,6 +159,20 @@ impl Journal for LeaderJournal {
         }
         let view = self.work.handle.local_view();
         Ok(Some((newest, query::revocations(&view, org, app, None, ANNOUNCED_REVOCATIONS_MAX)?)))
+    }
+
+    fn needs_images(
+        &self,
+        org: &OrgId,
+        known: Option<u64>,
+    ) -> Result<Option<(u64, bool)>, ReadError> {
+        let newest = self.work.handle.changes().borrow().sinks;
+        if known == Some(newest) {
+            return Ok(None);
+        }
+        // A paused sink counts too, because it resumes from the journal.
+        let sinks = query::sinks(&self.work.handle.local_view(), org, None, usize::MAX)?;
+        Ok(Some((newest, sinks.iter().any(Sink::needs_images))))
     }
 
     async fn genesis(&self, org: &OrgId, app: &AppId) -> Result<Genesis, String> {

@@ -109,6 +109,14 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         known: Option<u64>,
     ) -> Result<Option<(u64, Vec<Revocation>)>, ReadError>;
 
+    /// Returns whether any sink of the organization needs document images, with a counter that advances when sinks
+    /// change. Returns `None` if the counter still equals `known`.
+    fn needs_images(
+        &self,
+        org: &OrgId,
+        known: Option<u64>,
+    ) -> Result<Option<(u64, bool)>, ReadError>;
+
     /// Decrypts a formation's genesis. The error is a message for the log.
     fn genesis(
         &self,

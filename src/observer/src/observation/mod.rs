@@ -89,6 +89,8 @@ pub(crate) struct Observation<J> {
     holdings: Holdings,
     /// The number of new changes from each link.
     change_counts: HashMap<LinkId, u64>,
+    /// The latest result of [`Journal::needs_images`].
+    needs_images: Option<(u64, bool)>,
 }
 
 struct LinkState {
@@ -128,6 +130,7 @@ impl<J: Journal> Observation<J> {
             replies: Vec::new(),
             closing: Vec::new(),
             deferred: DeferredSnapshots::default(),
+            needs_images: None,
             holdings: Holdings::default(),
             change_counts: HashMap::new(),
         }
@@ -239,6 +242,8 @@ impl<J: Journal> Observation<J> {
         message: DocumentMessage,
         now: Instant,
     ) -> Result<(), ReadError> {
+        let known = self.needs_images.map(|(counter, _)| counter);
+        self.needs_images = self.journal.needs_images(&self.org, known)?.or(self.needs_images);
         let Some(replica) = self.replica(document, now)? else { return Ok(()) };
         // Automerge may panic on untrusted input. The closure owns the replica, so a half-changed
         // replica is dropped.
@@ -363,6 +368,7 @@ impl<J: Journal> Observation<J> {
         let Some(device) = self.links.get(&link).map(|state| state.peer) else {
             return Ok(Some(replica));
         };
+        replica.record_images(self.needs_images.is_some_and(|(_, is_needed)| is_needed));
         let origin = |transport| Origin { link, device, document, transport, now };
         let is_kept = match message {
             DocumentMessage::Tombstone { deleted_by, payload, .. } => {
@@ -422,6 +428,7 @@ impl<J: Journal> Observation<J> {
             true => events.iter_mut().for_each(|event| event.too_deep = too_deep),
             false => events.iter_mut().for_each(|event| event.wrapping = None),
         }
+        events.iter_mut().for_each(|event| replica.images.complete(event));
         self.metrics.changes_observed.inc_by(events.len() as u64);
         let sender = self.links.get(&link).map(|state| state.peer);
         if !events.is_empty() && !replica.is_diverged() {

@@ -262,6 +262,10 @@ impl Journal for FakeJournal {
         Ok(if revoked { AdmissionStatus::Revoked } else { AdmissionStatus::Admitted })
     }
 
+    fn needs_images(&self, _: &OrgId, _: Option<u64>) -> Result<Option<(u64, bool)>, ReadError> {
+        Ok(Some((0, true)))
+    }
+
     fn revocations(
         &self,
         _: &OrgId,

@@ -13,6 +13,7 @@ use thiserror::Error;
 
 use super::chunks::{self, ChunkError, patches};
 use super::event;
+use super::images::{self, ImageRecorder, MESSAGE_IMAGE_BYTES_MAX};
 use super::stored::StoredDocument;
 
 /// A replica's fixed memory overhead, as measured with thousands of small documents.
@@ -76,6 +77,8 @@ pub(crate) struct Replica {
     deleted: bool,
     /// The recorded holders of this version, and the alternatives if the document is diverged.
     pub(crate) versions: Divergence,
+    /// Adds images to the document's events.
+    pub(crate) images: ImageRecorder,
     /// The number of actors that have changed `document`.
     actors: usize,
     /// The ticket of this document's newest item in the pipeline.
@@ -152,7 +155,17 @@ impl Replica {
     /// Returns the estimated memory usage that counts against the cache's limit.
     pub(crate) fn memory_bytes(&self) -> usize {
         let clocks = clocks_bytes(self.held.len(), self.actors);
-        REPLICA_BYTES_FIXED + self.bytes * MEMORY_PER_STORED_BYTE + clocks
+        REPLICA_BYTES_FIXED + self.bytes * MEMORY_PER_STORED_BYTE + clocks + self.images.bytes()
+    }
+
+    /// Sets whether the document's next events get images.
+    pub(crate) fn record_images(&mut self, is_needed: bool) {
+        match (is_needed, self.images.is_on()) {
+            (true, true) => {}
+            (true, false) if self.deleted || self.is_new() => self.images = ImageRecorder::Absent,
+            (true, false) => self.images = ImageRecorder::of(&self.document),
+            (false, _) => self.images = ImageRecorder::Off,
+        }
     }
 
     /// Returns the document, including changes that aren't committed yet.
@@ -188,7 +201,7 @@ impl Replica {
         changes: Vec<Change>,
     ) -> (Vec<NewEvent>, Option<ApplyError>) {
         let mut events = Vec::new();
-        let mut patches_bytes = 0;
+        let (mut patches_bytes, mut image_bytes) = (0, 0);
         let mut is_history_restored = false;
         let mut failure = None;
         for change in changes {
@@ -196,7 +209,10 @@ impl Replica {
                 continue;
             }
             match self.apply_one(&change, patches_bytes) {
-                Ok(Some(event)) => {
+                Ok(Some(mut event)) => {
+                    if self.images.is_on() && image_bytes < MESSAGE_IMAGE_BYTES_MAX {
+                        image_bytes += event.images.insert(images::after(&self.document)).bytes();
+                    }
                     patches_bytes += event.patches.len();
                     events.push(event);
                 }
