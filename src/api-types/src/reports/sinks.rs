@@ -1,5 +1,6 @@
 //! A sink's delivery status.
 
+use peat_gateway_state::record::Repair;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -38,4 +39,33 @@ pub struct SinkStatus {
     pub refused_letters: u64,
     /// The number of documents that have dead letters.
     pub documents_waiting: u64,
+    /// Problems with the destination that put data at risk, but don't stop delivery.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub warnings: Vec<String>,
+    /// The last 10 times that the gateway found data missing from the destination, newest first.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub repairs: Vec<RepairView>,
+}
+
+/// A redelivery that the gateway started because a destination lost data or held another gateway's.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RepairView {
+    /// Unix time in ms at which the repair started.
+    pub began_at: u64,
+    /// What was wrong with the destination.
+    pub reason: String,
+    /// The sequence number after which delivery resumed.
+    pub after: u64,
+    /// The sequence number that the sink had acknowledged.
+    pub through: u64,
+    /// Whether the destination received document snapshots instead of the journal's events.
+    pub by_snapshot: bool,
+}
+
+impl From<Repair> for RepairView {
+    fn from(Repair { at, reason, after, through, by_snapshot }: Repair) -> Self {
+        Self { began_at: at, reason, after, through, by_snapshot }
+    }
 }

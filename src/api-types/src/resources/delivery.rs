@@ -21,8 +21,9 @@ pub struct CursorView {
     pub updated_at: u64,
     /// The number of dead letters: events that the sink rejected, and events that are blocked by them.
     pub dead_letters: u64,
-    /// The first and last sequence numbers of the events that the journal dropped while the sink was last
-    /// stopped; null if there were none. The sink received the current documents instead.
+    /// The first and last sequence numbers of the latest events that the sink skipped, because the journal had
+    /// dropped them or lacked their documents; null if there were none. The sink received the current documents
+    /// instead.
     pub missed: Option<(u64, u64)>,
 }
 

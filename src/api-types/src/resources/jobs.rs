@@ -15,3 +15,11 @@ pub struct JobBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub org_id: Option<String>,
 }
+
+/// A request to compare a sink's destination with the gateway's documents.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct VerifySinkBody {
+    /// Whether to deliver the documents that differ again, and to delete those that the gateway doesn't have.
+    pub repair: bool,
+}

@@ -8,7 +8,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::secrets::redacted_debug;
-use crate::{EventKindView, SinkType};
+use crate::{EventKindView, PayloadView, RedactedFields, SinkType};
 
 /// Selects the events that a sink receives. An empty list matches everything.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -39,9 +39,9 @@ impl From<SinkFilter> for Filter {
 }
 
 /// A sink's credentials for its destination, which the API never returns. Webhook:
-/// `signing_secret`, `bearer_token`, `headers`. NATS: `user` and `password`, or `token`, or
-/// `creds`. Kafka, Redis, Postgres: `user`, `password`. For TLS with any of these: `ca`,
-/// `client_certificate`, `client_key`.
+/// `signing_secret`, `headers`, and `bearer_token` or `user` and `password`. NATS: `user` and
+/// `password`, or `token`, or `creds`. Kafka, Redis, Postgres: `user`, `password`. For TLS with any
+/// of these: `ca`, `client_certificate`, `client_key`. For any sink that hashes fields: `hash_key`.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Credentials {
@@ -58,7 +58,7 @@ pub struct Credentials {
     /// Additional HTTP headers for each webhook request; at most 16.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// The user name for NATS, Kafka, Redis or Postgres.
+    /// The user name for NATS, Kafka, Redis, Postgres, or a webhook's Basic authentication.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// The user's password.
@@ -80,6 +80,10 @@ pub struct Credentials {
     /// The private key of `client_certificate`, as PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_key: Option<String>,
+    /// The key for the fields in `redact.hash`: at least 16 bytes. Sinks with the same key produce the same
+    /// hashes. If omitted, a sink keeps its key, or gets a generated one. Requires cluster version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hash_key: Option<String>,
 }
 
 redacted_debug!(Credentials {});
@@ -165,6 +169,13 @@ pub struct SinkBody {
     /// since cluster version 8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unwrap_value: Option<bool>,
+    /// How events describe their documents. Default: `patches`. `state` requires strict order and cluster
+    /// version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload: Option<PayloadView>,
+    /// The fields to drop or hash. Requires `unwrap_value` and cluster version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redact: Option<RedactedFields>,
 }
 
 /// Changes to a sink. Omitted fields keep their values.
@@ -184,7 +195,7 @@ pub struct SinkPatch {
     /// A new filter, which applies to subsequent deliveries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<Filter>,
-    /// Replaces all of the sink's credentials, except that an omitted `signing_secret` is kept.
+    /// Replaces all of the sink's credentials, except that an omitted `signing_secret` or `hash_key` is kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<Credentials>,
     /// Whether an event that the sink rejected blocks later events of the same document.
@@ -197,6 +208,12 @@ pub struct SinkPatch {
     /// cluster version 8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unwrap_value: Option<bool>,
+    /// How subsequent events describe their documents. `state` requires strict order and cluster version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload: Option<PayloadView>,
+    /// Replaces both lists of redacted fields; `{}` ends redaction. Requires cluster version 8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redact: Option<RedactedFields>,
 }
 
 /// A sink: a destination for an organization's events. Credentials are never returned.
@@ -223,6 +240,13 @@ pub struct SinkView {
     #[serde(default)]
     #[schema(required = true)]
     pub unwrap_value: bool,
+    /// How events describe their documents.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub payload: PayloadView,
+    /// The fields that are dropped or hashed; absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redact: Option<RedactedFields>,
     /// Whether events are delivered. The journal doesn't retain events for a disabled sink.
     pub enabled: bool,
     /// Unix time in ms at which the sink was created.
@@ -248,6 +272,8 @@ redacted_debug!(SinkView {
     order,
     attempts_max,
     unwrap_value,
+    payload,
+    redact,
     enabled,
     created_at,
     revision,

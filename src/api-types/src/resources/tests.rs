@@ -152,6 +152,7 @@ fn responses_parse_without_the_fields_that_the_server_omits() {
 fn responses_of_older_and_newer_servers_parse() {
     let sink: SinkView = serde_json::from_value(with(old_sink(), json!({ "future": 1 }))).unwrap();
     assert!(!sink.unwrap_value);
+    assert_eq!((sink.payload, sink.redact), (PayloadView::Patches, None));
     let credentials = json!({ "mesh_id": "AB", "gateway_id": "cd", "credentials": "ZWY=" });
     let credentials: CredentialsView = serde_json::from_value(credentials).unwrap();
     assert!(credentials.shared_key.is_empty() && credentials.mesh_addresses.is_empty());
@@ -180,6 +181,7 @@ fn requests_omit_the_fields_that_are_not_set() {
 #[test]
 fn patches_keep_the_values_that_reset_a_field() {
     round_trip::<SinkPatch>(&json!({ "name": "", "attempts_max": 0, "unwrap_value": false }));
+    round_trip::<SinkPatch>(&json!({ "payload": "patches", "redact": { "drop": [], "hash": [] } }));
     round_trip::<FormationPatch>(
         &json!({ "static_peers": [], "enrollment": { "certificate_validity_ms": 0 } }),
     );
