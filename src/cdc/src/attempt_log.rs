@@ -35,6 +35,8 @@ struct PendingReport {
     attempts: VecDeque<Attempt>,
     failure: Option<DeliveryFailure>,
     halt: Option<HaltCause>,
+    /// The result of the latest check, once there has been one.
+    warnings: Option<Vec<String>>,
 }
 
 impl AttemptLog {
@@ -60,6 +62,18 @@ impl AttemptLog {
 
     /// Records that the destination is failing, and the delay until the next attempt.
     pub(crate) fn record_failure(&self, failure: &Failure, delay: Duration) {
+        self.record_unavailable(failure, delay);
+        let PendingReport { failure, halt, .. } = &mut *self.pending();
+        if failure
+            .as_ref()
+            .is_some_and(|failure| unix_ms().saturating_sub(failure.since) >= FAILING_MS_MAX)
+        {
+            halt.get_or_insert(HaltCause::Failing);
+        }
+    }
+
+    /// Like [`AttemptLog::record_failure`], but never disables the sink, because no event has failed.
+    pub(crate) fn record_unavailable(&self, failure: &Failure, delay: Duration) {
         let now = unix_ms();
         self.update_pending(|pending| {
             let since = pending.failure.as_ref().map_or(now, |previous| previous.since);
@@ -70,9 +84,6 @@ impl AttemptLog {
                 reason,
                 next_try_at: now + milliseconds(delay),
             });
-            if now.saturating_sub(since) >= FAILING_MS_MAX {
-                pending.halt.get_or_insert(HaltCause::Failing);
-            }
         });
     }
 
@@ -80,6 +91,14 @@ impl AttemptLog {
     pub(crate) fn record_recovery(&self) {
         if self.pending().failure.take().is_some() {
             self.changed.notify_one();
+        }
+    }
+
+    /// Records the warnings of the latest check.
+    pub(crate) fn set_warnings(&self, warnings: Vec<String>) {
+        let warnings = Some(warnings.iter().map(|warning| truncate(warning)).collect());
+        if self.pending().warnings != warnings {
+            self.update_pending(|pending| pending.warnings = warnings);
         }
     }
 
@@ -113,12 +132,35 @@ impl AttemptLog {
                 .collect();
             (SinkUpdate::Tried { attempts, trouble: pending.failure.clone() }, pending.halt.take())
         };
-        journal.report(&self.sink, update).await?;
+        if !is_empty(&update) || self.has_stored_failure(journal) {
+            journal.report(&self.sink, update).await?;
+        }
+        self.report_warnings(journal).await?;
         // If the halt fails to commit, it is requested again for as long as its cause persists.
         match halt {
             Some(cause) => halt_sink(journal, &self.sink, cause).await,
             None => Ok(()),
         }
+    }
+
+    fn has_stored_failure<J: Journal>(&self, journal: &J) -> bool {
+        let cursor = journal.cursor(&self.sink.org_id, &self.sink.sink_id);
+        !cursor.is_ok_and(|cursor| cursor.trouble.is_none())
+    }
+
+    /// Reports the warnings if they differ from the stored ones.
+    async fn report_warnings<J: Journal>(&self, journal: &J) -> Result<(), WorkError> {
+        let Some(warnings) = self.pending().warnings.clone() else { return Ok(()) };
+        let (org, sink) = (&self.sink.org_id, &self.sink.sink_id);
+        let history =
+            journal.history(org, sink).map_err(|error| WorkError::Retryable(error.to_string()))?;
+        if !journal.supports_repairs() || history.warnings.unwrap_or_default() == warnings {
+            return Ok(());
+        }
+        for warning in &warnings {
+            tracing::warn!(%org, %sink, warning, "the sink's destination needs attention");
+        }
+        journal.report(&self.sink, SinkUpdate::Warnings(warnings)).await
     }
 
     fn update_pending(&self, change: impl FnOnce(&mut PendingReport)) {
@@ -129,6 +171,11 @@ impl AttemptLog {
     fn pending(&self) -> MutexGuard<'_, PendingReport> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Whether an update has neither attempts nor a failure.
+fn is_empty(update: &SinkUpdate) -> bool {
+    matches!(update, SinkUpdate::Tried { attempts, trouble: None } if attempts.is_empty())
 }
 
 /// Suspends or disables a sink.

@@ -56,7 +56,6 @@ impl Contents {
                 filter.matches(app, key, kind(&head)) && !was_never_seen
             });
             if is_wanted && let Some(event) = document(view, org_id, app, key)? {
-                let event = unwrap::for_sink(self.sink.unwrap_value, &event).into_owned();
                 bytes += event.event.patches.len();
                 events.push(event);
             }
@@ -104,6 +103,7 @@ pub(crate) fn document(
         // If the document's latest event predates cluster version 8, its encoding must not change.
         provenance: Some(provenance).filter(|known| *known != Provenance::default()),
         wrapping: loaded.as_ref().and_then(unwrap::wrapping),
+        images: None,
     };
     Ok(Some(JournaledEvent { sequence: head.sequence.unwrap_or(0), event }))
 }

@@ -10,12 +10,14 @@ use futures_util::{FutureExt, StreamExt};
 use peat_gateway_state::ReadError;
 use peat_gateway_state::command::DeadLetterReport;
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::{DeadLetter, Sink};
+use peat_gateway_state::record::{DeadLetter, EventKind, Sink};
 use tokio::time::Instant;
 
+use super::content;
 use super::dead_letters::DeadLetters;
-use super::feed;
+use super::feed::Source;
 use super::journal::{BlockingReadError, Journal, WorkError, read_blocking};
+use super::retry::RetryPolicy;
 use super::sinks::Delivery;
 
 /// Maximum number of events per fetch.
@@ -27,6 +29,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(crate) struct DeadLetterSync<J> {
     journal: Arc<J>,
     sink: Sink,
+    source: Arc<Source>,
     /// The worker's copy of the sink's dead letters.
     pub(crate) queue: DeadLetters,
     operations: FuturesUnordered<BoxFuture<'static, Completion>>,
@@ -65,12 +68,19 @@ enum Completion {
 
 impl<J: Journal> DeadLetterSync<J> {
     /// Creates the dead-letter sync from the dead letters stored in the cluster.
-    pub(crate) fn new(journal: Arc<J>, sink: Sink, stored: Vec<DeadLetter>) -> Self {
-        let queue = DeadLetters::new(sink.order.unwrap_or_default(), stored);
+    pub(crate) fn new(
+        journal: Arc<J>,
+        source: Arc<Source>,
+        policy: RetryPolicy,
+        stored: Vec<DeadLetter>,
+    ) -> Self {
+        let sink = source.sink.clone();
+        let queue = DeadLetters::new(sink.order.unwrap_or_default(), policy, stored);
         let operations = FuturesUnordered::new();
         Self {
             journal,
             sink,
+            source,
             queue,
             operations,
             is_busy: false,
@@ -232,15 +242,9 @@ impl<J: Journal> DeadLetterSync<J> {
             return;
         }
         self.is_fetching = true;
-        let Sink { org_id, sink_id, unwrap_value, .. } = self.sink.clone();
-        let requested = sequences.clone();
+        let (source, requested) = (Arc::clone(&self.source), sequences.clone());
         let read = read_blocking(&self.journal, move |journal| {
-            let one = |sequence: &u64| {
-                let event = journal.dead_letter_event(&org_id, &sink_id, *sequence)?;
-                Ok(event.map(|event| {
-                    feed::delivery(&org_id, &super::unwrap::for_sink(unwrap_value, &event), true)
-                }))
-            };
+            let one = |sequence: &u64| redelivery(journal, &source, *sequence);
             requested.iter().map(one).collect::<Result<Vec<_>, ReadError>>()
         });
         self.operations.push(Box::pin(read.map(move |read| {
@@ -257,4 +261,28 @@ impl<J: Journal> DeadLetterSync<J> {
         self.operations
             .push(Box::pin(tokio::time::sleep(RETRY_DELAY).map(|()| Completion::BackoffElapsed)));
     }
+}
+
+/// Encodes a dead letter's event, or returns `None` if it was discarded.
+fn redelivery<J: Journal>(
+    journal: &J,
+    source: &Source,
+    sequence: u64,
+) -> Result<Option<Delivery>, ReadError> {
+    let Sink { org_id, sink_id, .. } = &source.sink;
+    let Some(mut stored) = journal.dead_letter_event(org_id, sink_id, sequence)? else {
+        return Ok(None);
+    };
+    let event = &mut stored.event;
+    if event.kind == EventKind::Change && source.renderer.lacks_images(event) {
+        // The change was dead-lettered before the sink needed images, so the current document stands in for it.
+        match content::document(journal.view().as_ref(), org_id, &event.app_id, &event.document)? {
+            Some(current) => *event = current.event,
+            None => {
+                (event.kind, event.patches, event.wrapping) =
+                    (EventKind::Tombstone, b"[]".to_vec(), None)
+            }
+        }
+    }
+    Ok(Some(source.renderer.delivery(&stored, true)))
 }

@@ -8,24 +8,28 @@
 //!
 //! The cluster stores the dead letters. This module tracks which documents they belong to, which are ready
 //! for redelivery, and which results haven't been reported. An event remains outstanding until the cluster
-//! has stored its dead letter.
+//! has stored its dead letter. A rejected dead letter is also retried without a redrive, at growing intervals that
+//! follow from its stored times.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{DeadLetterReport, REPORT_ENTRIES_MAX, RejectedEvent};
-use peat_gateway_state::ids::{AppId, DocumentKey};
 use peat_gateway_state::record::{DeadLetter, DeadLetterCount, DeadLetterState, DeliveryOrder};
 
 use super::attempt_log::truncate;
 use super::journal::UnjournaledEvents;
+use super::lanes::{DocumentId, document};
+use super::milliseconds;
+use super::retry::RetryPolicy;
 use super::sinks::{Delivery, Failure};
-
-type DocumentId = (AppId, DocumentKey);
 
 /// All dead letters of one sink.
 #[derive(Default)]
 pub(crate) struct DeadLetters {
     order: DeliveryOrder,
+    policy: RetryPolicy,
     entries: BTreeMap<u64, DeadLetterEntry>,
     documents: HashMap<DocumentId, BTreeSet<u64>>,
     bytes: u64,
@@ -40,6 +44,10 @@ struct DeadLetterEntry {
     document: DocumentId,
     bytes: u64,
     stage: Stage,
+    /// When the event was dead-lettered, in Unix ms.
+    created_at: u64,
+    /// When the event was last rejected, in Unix ms.
+    rejected_at: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,13 +57,16 @@ enum Stage {
     /// The dead letter is in the replicated state.
     Stored(DeadLetterState),
     /// Redelivery of the dead letter is in flight.
-    InFlight,
+    InFlight {
+        /// Whether the redelivery was scheduled, rather than requested by a redrive.
+        is_automatic: bool,
+    },
 }
 
 impl DeadLetters {
     /// Builds the set from the dead letters stored in the cluster.
-    pub(crate) fn new(order: DeliveryOrder, stored: Vec<DeadLetter>) -> Self {
-        let mut queue = Self { order, ..Self::default() };
+    pub(crate) fn new(order: DeliveryOrder, policy: RetryPolicy, stored: Vec<DeadLetter>) -> Self {
+        let mut queue = Self { order, policy, ..Self::default() };
         queue.replace(stored);
         queue
     }
@@ -87,10 +98,44 @@ impl DeadLetters {
     ) {
         let state = if attempts > 0 { DeadLetterState::Refused } else { DeadLetterState::Due };
         let (sequence, bytes) = (delivery.sequence, delivery.body.len() as u64);
-        let stage = Stage::Pending(state);
-        self.insert(sequence, DeadLetterEntry { document: document(delivery), bytes, stage });
+        let (stage, now) = (Stage::Pending(state), unix_ms());
+        self.insert(
+            sequence,
+            DeadLetterEntry {
+                document: document(delivery),
+                bytes,
+                stage,
+                created_at: now,
+                rejected_at: now,
+            },
+        );
         self.unjournaled.extend(delivery.unjournalled.clone().map(|event| (sequence, event)));
         self.report.set_aside.push(report_entry(sequence, attempts, failure));
+    }
+
+    /// Marks the rejected dead letters as ready whose automatic retry is due at `now`, in Unix ms.
+    pub(crate) fn retry_due(&mut self, now: u64) {
+        for (sequence, entry) in &self.entries {
+            let age = Duration::from_millis(entry.rejected_at.saturating_sub(entry.created_at));
+            let is_due = entry.stage == Stage::Stored(DeadLetterState::Refused)
+                && now >= entry.rejected_at + milliseconds(self.policy.dead_letter_delay(age));
+            let is_next =
+                || self.documents.get(&entry.document).and_then(BTreeSet::first) == Some(sequence);
+            if is_due && (self.order == DeliveryOrder::Relaxed || is_next()) {
+                self.ready.insert(*sequence);
+            }
+        }
+    }
+
+    /// Whether a dead letter is being retried automatically.
+    pub(crate) fn is_automatic(&self, sequence: u64) -> bool {
+        let entry = self.entries.get(&sequence);
+        entry.is_some_and(|entry| entry.stage == Stage::InFlight { is_automatic: true })
+    }
+
+    /// Returns the documents that have dead letters.
+    pub(crate) fn documents(&self) -> impl Iterator<Item = &DocumentId> {
+        self.documents.keys()
     }
 
     /// Takes up to `limit` dead letters that are ready for redelivery, oldest first.
@@ -99,7 +144,8 @@ impl DeadLetters {
         for sequence in &taken {
             self.ready.remove(sequence);
             if let Some(entry) = self.entries.get_mut(sequence) {
-                entry.stage = Stage::InFlight;
+                let is_automatic = entry.stage == Stage::Stored(DeadLetterState::Refused);
+                entry.stage = Stage::InFlight { is_automatic };
             }
         }
         taken
@@ -128,6 +174,7 @@ impl DeadLetters {
         self.report.refused.push(report_entry(sequence, attempts, Some(failure)));
         if let Some(entry) = self.entries.get_mut(&sequence) {
             entry.stage = Stage::Stored(DeadLetterState::Refused);
+            entry.rejected_at = unix_ms();
         }
     }
 
@@ -161,7 +208,7 @@ impl DeadLetters {
     pub(crate) fn is_draining(&self) -> bool {
         !self.ready.is_empty()
             || !self.report.delivered.is_empty()
-            || self.entries.values().any(|entry| entry.stage == Stage::InFlight)
+            || self.entries.values().any(|entry| matches!(entry.stage, Stage::InFlight { .. }))
     }
 
     /// Records that the cluster has committed a report.
@@ -194,13 +241,21 @@ impl DeadLetters {
         self.ready.clear();
         self.bytes = 0;
         for stored in stored.into_iter().filter(|entry| !delivered.contains(&entry.sequence)) {
-            let stage = match before.remove(&stored.sequence).map(|entry| entry.stage) {
-                Some(Stage::InFlight) => Stage::InFlight,
+            let known = before.remove(&stored.sequence);
+            let (created_at, rejected_at) = match &known {
+                Some(entry) => (entry.created_at, entry.rejected_at),
+                None => (stored.set_aside_at, stored.refused_at.unwrap_or(stored.set_aside_at)),
+            };
+            let stage = match known.map(|entry| entry.stage) {
+                Some(stage @ Stage::InFlight { .. }) => stage,
                 _ if rejected.contains(&stored.sequence) => Stage::Stored(DeadLetterState::Refused),
                 _ => Stage::Stored(stored.state),
             };
             let document = (stored.app_id, stored.document);
-            self.insert(stored.sequence, DeadLetterEntry { document, bytes: stored.bytes, stage });
+            self.insert(
+                stored.sequence,
+                DeadLetterEntry { document, bytes: stored.bytes, stage, created_at, rejected_at },
+            );
         }
         // A dead letter that the cluster doesn't have was discarded, unless it hasn't been reported yet.
         before.retain(|_, entry| matches!(entry.stage, Stage::Pending(_)));
@@ -243,10 +298,6 @@ impl DeadLetters {
         });
         self.ready.extend(due);
     }
-}
-
-fn document(delivery: &Delivery) -> DocumentId {
-    (delivery.app.clone(), delivery.document.clone())
 }
 
 fn report_entry(sequence: u64, attempts: u32, failure: Option<&Failure>) -> RejectedEvent {

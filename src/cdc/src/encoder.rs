@@ -7,13 +7,19 @@
 //!  "received_from":"unit-7","diverged":false}
 //! ```
 //!
+//! With the `state` payload, `collection`, `op`, `before`, `after` and `observed_at` replace `patches`. The JSON
+//! Schemas in `schemas/` describe both forms.
+//!
 //! The bytes depend only on the journaled event, so a redelivery by any leader is identical. For that reason
 //! they never include the epoch. The output has no line breaks, so it forms one line of NDJSON.
+
+use std::borrow::Cow;
 
 use bytes::Bytes;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
 use peat_gateway_state::query::JournaledEvent;
+use peat_gateway_state::record::{EventKind, Payload};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
@@ -74,30 +80,134 @@ pub(crate) fn encode(org: &OrgId, stored: &JournaledEvent) -> Bytes {
             diverged: provenance.diverged,
         }),
     });
-    let patches = one_line(&event.patches);
-    let mut body = Vec::with_capacity(head.len() + tail.len() + patches.len() + 16);
-    // Join the two objects by dropping the braces between them.
+    let versions = event.provenance.as_ref().and_then(|from| from.versions.as_ref());
+    let versions = versions.map(|text| ("versions", text.as_bytes()));
+    join(&head, [("patches", event.patches.as_slice())].into_iter().chain(versions), &tail)
+}
+
+/// The parts of a `state` event that depend on the sink's settings, as JSON text.
+pub(crate) struct State<'a> {
+    /// The document before the event, if there was one.
+    pub(crate) before: Option<Cow<'a, [u8]>>,
+    /// The document after the event, unless it was deleted.
+    pub(crate) after: Option<Cow<'a, [u8]>>,
+    /// The document's versions, if the event changes them.
+    pub(crate) versions: Option<String>,
+}
+
+/// The fields of a `state` event that precede the documents.
+#[derive(Serialize)]
+struct StateHead<'a> {
+    org_id: &'a str,
+    app_id: &'a str,
+    document_id: &'a str,
+    collection: &'a str,
+    op: &'a str,
+}
+
+/// The fields of a `state` event that follow the documents.
+#[derive(Serialize)]
+struct StateTail<'a> {
+    change_hash: String,
+    actor_id: &'a str,
+    timestamp_ms: u64,
+    observed_at: u64,
+    #[serde(flatten)]
+    tail: Tail<'a>,
+}
+
+/// Returns an event's JSON object for the `state` payload.
+pub(crate) fn encode_state(org: &OrgId, stored: &JournaledEvent, state: &State<'_>) -> Bytes {
+    let JournaledEvent { sequence, event } = stored;
+    let op = match (event.kind, &event.images, &state.before) {
+        (EventKind::Tombstone, ..) => "delete",
+        // Only an event that was read from the stored document has no images.
+        (_, None, _) => "snapshot",
+        (_, _, None) => "create",
+        (_, _, Some(_)) => "update",
+    };
+    let head = json(&StateHead {
+        org_id: org.as_str(),
+        app_id: event.app_id.as_str(),
+        document_id: event.document.as_str(),
+        collection: event.document.collection(),
+        op,
+    });
+    let provenance = event.provenance.as_ref();
+    let tail = json(&StateTail {
+        change_hash: event.change_hash.to_string(),
+        actor_id: &event.actor,
+        timestamp_ms: event.observed_at,
+        observed_at: event.observed_at,
+        tail: Tail {
+            event_id: event.event_id.to_string(),
+            kind: event.kind.word(),
+            sequence: *sequence,
+            document_sequence: event.document_sequence,
+            provenance: Some(ProvenanceFields {
+                received_from: provenance.and_then(|from| from.received_from.as_deref()),
+                diverged: provenance.is_some_and(|from| from.diverged),
+            }),
+        },
+    });
+    let documents = [("before", &state.before), ("after", &state.after)]
+        .map(|(name, text)| (name, text.as_deref().unwrap_or_default()));
+    let versions = state.versions.as_ref().map(|text| ("versions", text.as_bytes()));
+    join(&head, documents.into_iter().chain(versions), &tail)
+}
+
+/// Returns one object with the fields of the object `head`, then `fields`, then those of the object `tail`.
+fn join<'a>(
+    head: &[u8],
+    fields: impl Iterator<Item = (&'a str, &'a [u8])> + Clone,
+    tail: &[u8],
+) -> Bytes {
+    let bytes: usize = fields.clone().map(|(name, text)| name.len() + text.len() + 8).sum();
+    let mut body = Vec::with_capacity(head.len() + bytes + tail.len());
     body.extend_from_slice(&head[..head.len() - 1]);
-    body.extend_from_slice(b",\"patches\":");
-    body.extend_from_slice(&patches);
-    if let Some(versions) = event.provenance.as_ref().and_then(|from| from.versions.as_ref()) {
-        body.extend_from_slice(b",\"versions\":");
-        body.extend_from_slice(&one_line(versions.as_bytes()));
+    for (name, text) in fields {
+        for part in [b",\"", name.as_bytes(), b"\":", &one_line(text)] {
+            body.extend_from_slice(part);
+        }
     }
     body.push(b',');
     body.extend_from_slice(&tail[1..]);
     body.into()
 }
 
-/// Returns an event for testing a sink. It has the standard event fields, with kind `test` and sequence 0.
+/// Returns an event for testing a sink with the `patches` payload.
 pub fn test_event(org: &OrgId, app: AppId) -> Delivery {
+    test_event_with(org, app, Payload::Patches)
+}
+
+/// Returns an event for testing a sink. It has the payload's standard fields, with kind `test` and sequence 0.
+pub fn test_event_with(org: &OrgId, app: AppId, payload: Payload) -> Delivery {
     let event_id = Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into());
     let (document, observed_at) = (DocumentKey::from_trusted("peat:test"), unix_ms());
-    let body = json(&serde_json::json!({
-        "org_id": org, "app_id": app, "document_id": document, "change_hash": event_id.to_string(), "actor_id": "",
-        "timestamp_ms": observed_at, "patches": [], "event_id": event_id.to_string(), "kind": TEST_KIND,
-        "sequence": 0, "document_sequence": 0,
-    }));
+    let body = match payload {
+        Payload::Patches => json(&serde_json::json!({
+            "org_id": org, "app_id": app, "document_id": document, "change_hash": event_id.to_string(), "actor_id": "",
+            "timestamp_ms": observed_at, "patches": [], "event_id": event_id.to_string(), "kind": TEST_KIND,
+            "sequence": 0, "document_sequence": 0,
+        }))
+        .into(),
+        Payload::State => {
+            let head = json(&StateHead {
+                org_id: org.as_str(),
+                app_id: app.as_str(),
+                document_id: document.as_str(),
+                collection: document.collection(),
+                // A deletion leaves no row behind in a consumer's table.
+                op: "delete",
+            });
+            let tail = json(&serde_json::json!({
+                "before": null, "after": null, "change_hash": event_id.to_string(), "actor_id": "",
+                "timestamp_ms": observed_at, "observed_at": observed_at, "event_id": event_id.to_string(),
+                "kind": TEST_KIND, "sequence": 0, "document_sequence": 0, "received_from": null, "diverged": false,
+            }));
+            join(&head, std::iter::empty(), &tail)
+        }
+    };
     Delivery {
         sequence: 0,
         event_id,
@@ -105,24 +215,24 @@ pub fn test_event(org: &OrgId, app: AppId) -> Delivery {
         document,
         kind: TEST_KIND,
         observed_at,
-        body: body.into(),
+        body,
         is_letter: true,
         unjournalled: None,
     }
 }
 
 /// Removes the line breaks from a JSON text. Valid JSON has line breaks only between tokens.
-fn one_line(patches: &[u8]) -> Vec<u8> {
-    if patches.is_empty() {
-        return b"null".to_vec();
+fn one_line(text: &[u8]) -> Cow<'_, [u8]> {
+    if text.is_empty() {
+        return Cow::Borrowed(b"null");
     }
-    if serde_json::from_slice::<IgnoredAny>(patches).is_err() {
-        return json(&String::from_utf8_lossy(patches));
+    if serde_json::from_slice::<IgnoredAny>(text).is_err() {
+        return json(&String::from_utf8_lossy(text)).into();
     }
-    if !b"\n\r\t".iter().any(|byte| patches.contains(byte)) {
-        return patches.to_vec();
+    if !b"\n\r\t".iter().any(|byte| text.contains(byte)) {
+        return text.into();
     }
-    patches.iter().copied().filter(|byte| !matches!(byte, b'\n' | b'\r' | b'\t')).collect()
+    text.iter().copied().filter(|byte| !matches!(byte, b'\n' | b'\r' | b'\t')).collect()
 }
 
 fn json<T: Serialize>(value: &T) -> Vec<u8> {

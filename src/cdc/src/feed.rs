@@ -3,20 +3,23 @@
 //!
 //! The feed buffers one batch and reads one more, then waits for the worker. At the end of the journal it
 //! waits for the next row to be applied. A sink that is catching up from current content receives its
-//! document snapshots first.
+//! document snapshots first. A sink that reaches an event without the images that it needs has them rebuilt or, if
+//! that isn't possible, catches up in the same way.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::command::SinkUpdate;
 use peat_gateway_state::query::JournaledEvent;
-use peat_gateway_state::record::SinkFilter;
+use peat_gateway_state::record::{JournalEvent, Sink};
 use tokio::sync::mpsc;
 
+use super::committer::COMMIT_INTERVAL;
 use super::content::Contents;
-use super::journal::{BlockingReadError, Journal, read_blocking};
+use super::journal::{BlockingReadError, Journal, READ_BYTES_MAX, read_blocking};
+use super::render::Renderer;
+use super::replay::Replay;
 use super::sinks::Delivery;
-use super::{encoder, unwrap};
 
 /// Number of batches to read ahead of the worker before reading pauses.
 pub(crate) const BATCHES_AHEAD: usize = 1;
@@ -30,49 +33,56 @@ pub(crate) struct Batch {
     pub(crate) deliveries: Vec<Delivery>,
     /// The last sequence in the range, including events that were filtered out.
     pub(crate) through: u64,
+    /// Whether the range ends early, because the next event lacks the images that the sink needs.
+    pub(crate) lacks_images: bool,
 }
 
-/// Selects the events that a feed reads.
-#[derive(Clone, Debug)]
+/// Selects and encodes the events that a feed reads.
 pub(crate) struct Source {
-    /// The organization whose journal is read.
-    pub(crate) org_id: OrgId,
-    /// The sink's filter, which events must pass.
-    pub(crate) filter: SinkFilter,
-    /// The sink's `unwrap_value` setting.
-    pub(crate) unwrap_value: Option<bool>,
+    /// The sink, whose filter events must pass.
+    pub(crate) sink: Sink,
+    /// Encodes the sink's events.
+    pub(crate) renderer: Arc<Renderer>,
+}
+
+impl Source {
+    fn wants(&self, event: &JournalEvent) -> bool {
+        self.sink.filter.matches(&event.app_id, &event.document, event.kind)
+    }
 }
 
 /// Reads the journal, starting after sequence `after`, until the receiver is dropped.
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
-    source: Source,
-    contents: Option<Contents>,
+    source: Arc<Source>,
+    mut contents: Option<Contents>,
     mut after: u64,
     batches: mpsc::Sender<Batch>,
 ) {
-    if let Some(contents) = contents {
-        let Some(through) = catch_up(&source.org_id, contents, after, &batches).await else {
-            return;
-        };
-        after = through;
-    }
-    let source = Arc::new(source);
-    let mut changes = journal.changes();
+    let (mut changes, mut replay) = (journal.changes(), None);
     loop {
+        if let Some(contents) = contents.take() {
+            let Some(through) = catch_up(&source, contents, after, &batches).await else { return };
+            (after, replay) = (through, None);
+        }
         // Reserve a slot first, so that a batch can be sent as soon as it is read.
         let Ok(slot) = batches.reserve().await else { return };
         // Sample the counter before reading, so that a row written during the read wakes the wait below.
         let seen = changes.borrow_and_update().journal;
-        match read(&journal, &source, after).await {
+        match read(&journal, &source, after, &mut replay).await {
             Ok(Some(batch)) => {
                 after = batch.through;
+                let lacks_images = batch.lacks_images;
                 slot.send(batch);
+                if lacks_images {
+                    contents =
+                        Some(switch_to_contents(journal.as_ref(), &source.sink, after).await);
+                }
                 continue;
             }
             Ok(None) => {}
             Err(reason) => {
-                tracing::error!(org = %source.org_id, after, %reason, "failed to read the journal");
+                tracing::error!(org = %source.sink.org_id, after, %reason, "failed to read the journal");
             }
         }
         drop(slot);
@@ -86,33 +96,61 @@ pub(crate) async fn run<J: Journal>(
     }
 }
 
+/// Starts catching up by content, once the sink's cursor is committed up to sequence `after`. Any earlier, the
+/// journal could be trimmed past events that are still being delivered.
+async fn switch_to_contents<J: Journal>(journal: &J, sink: &Sink, after: u64) -> Contents {
+    let (org, id) = (&sink.org_id, &sink.sink_id);
+    loop {
+        tokio::time::sleep(COMMIT_INTERVAL).await;
+        let attempt = async {
+            if journal.cursor(org, id)?.acknowledged < after {
+                return Ok(None);
+            }
+            let contents = Contents::new(journal.view(), sink.clone())?;
+            journal.report(sink, SinkUpdate::LacksImages(contents.through)).await?;
+            Ok::<_, Box<dyn std::error::Error + Send + Sync>>(Some(contents))
+        };
+        match attempt.await {
+            Ok(None) => {}
+            Ok(Some(contents)) => {
+                tracing::info!(
+                    %org, sink = %id, from = after + 1, to = contents.through,
+                    "events were journaled without whole documents; sending snapshots instead"
+                );
+                return contents;
+            }
+            Err(error) => {
+                tracing::warn!(%org, sink = %id, %error, "failed to start catching up; retrying");
+                tokio::time::sleep(RECHECK_INTERVAL).await;
+            }
+        }
+    }
+}
+
 /// Sends all documents changed after sequence `after`. Returns the sequence after which to resume reading the
 /// journal, or `None` if the feed must stop.
 async fn catch_up(
-    org: &OrgId,
+    source: &Arc<Source>,
     mut contents: Contents,
     mut after: u64,
     batches: &mpsc::Sender<Batch>,
 ) -> Option<u64> {
     while after < contents.through {
         let slot = batches.reserve().await.ok()?;
-        let read;
-        (read, contents) =
-            tokio::task::spawn_blocking(move || (contents.read(after), contents)).await.ok()?;
-        match read {
-            Ok((events, through)) => {
-                let with_copy = |snapshot: JournaledEvent| {
-                    let delivery = delivery(org, &snapshot, false);
-                    Delivery { unjournalled: Some(Arc::new(snapshot.event)), ..delivery }
-                };
-                slot.send(Batch {
-                    deliveries: events.into_iter().map(with_copy).collect(),
-                    through,
-                });
-                after = through;
+        let encoding = Arc::clone(source);
+        let batch;
+        (batch, contents) = tokio::task::spawn_blocking(move || {
+            (contents.read(after).map(|read| snapshots(&encoding, read)), contents)
+        })
+        .await
+        .ok()?;
+        match batch {
+            Ok(batch) => {
+                after = batch.through;
+                slot.send(batch);
             }
             Err(error) => {
-                tracing::error!(%org, after, %error, "failed to read documents for a sink");
+                tracing::error!(org = %source.sink.org_id, after, %error, "failed to read documents for a sink");
                 tokio::time::sleep(RECHECK_INTERVAL).await;
             }
         }
@@ -120,55 +158,79 @@ async fn catch_up(
     Some(after)
 }
 
-/// Reads and encodes one batch on a blocking thread.
+/// Encodes the result of [`Contents::read`].
+fn snapshots(source: &Source, (events, through): (Vec<JournaledEvent>, u64)) -> Batch {
+    let deliveries = events.into_iter().map(|snapshot| with_copy(source, snapshot)).collect();
+    Batch { deliveries, through, lacks_images: false }
+}
+
+/// Encodes an event that the journal doesn't have in this form.
+fn with_copy(source: &Source, stored: JournaledEvent) -> Delivery {
+    let delivery = source.renderer.delivery(&stored, false);
+    Delivery { unjournalled: Some(Arc::new(stored.event)), ..delivery }
+}
+
+/// Reads and encodes one batch on a blocking thread. `replay` is kept for as long as events lack images.
 async fn read<J: Journal>(
     journal: &Arc<J>,
     source: &Arc<Source>,
     after: u64,
+    replay: &mut Option<Replay>,
 ) -> Result<Option<Batch>, BlockingReadError> {
-    let source = Arc::clone(source);
-    read_blocking(journal, move |journal| {
-        let events = journal.events(&source.org_id, after)?;
-        Ok(batch(&source, after, &events))
-    })
-    .await
-}
-
-/// Encodes an event for delivery.
-pub(crate) fn delivery(org: &OrgId, stored: &JournaledEvent, is_letter: bool) -> Delivery {
-    Delivery {
-        sequence: stored.sequence,
-        event_id: stored.event.event_id,
-        app: stored.event.app_id.clone(),
-        document: stored.event.document.clone(),
-        observed_at: stored.event.observed_at,
-        body: encoder::encode(org, stored),
-        is_letter,
-        kind: stored.event.kind.word(),
-        unjournalled: None,
-    }
+    let (source, kept) = (Arc::clone(source), replay.take());
+    let reading = read_blocking(journal, move |journal| {
+        let events = journal.events(&source.sink.org_id, after)?;
+        let mut wanted =
+            events.iter().map(|stored| &stored.event).filter(|event| source.wants(event));
+        let mut replay = match kept {
+            Some(kept) if events.iter().any(|stored| stored.event.images.is_none()) => Some(kept),
+            _ if wanted.any(|event| source.renderer.lacks_images(event)) => {
+                Some(Replay::through(journal, &source.sink, after)?)
+            }
+            _ => None,
+        };
+        Ok((batch(&source, after, events, replay.as_mut()), replay))
+    });
+    let batch;
+    (batch, *replay) = reading.await?;
+    Ok(batch)
 }
 
 /// Filters and encodes events. Returns `None` if `events` is empty.
-pub(crate) fn batch(source: &Source, after: u64, events: &[JournaledEvent]) -> Option<Batch> {
+pub(crate) fn batch(
+    source: &Source,
+    after: u64,
+    events: Vec<JournaledEvent>,
+    mut replay: Option<&mut Replay>,
+) -> Option<Batch> {
     let (first, last) = (events.first()?.sequence, events.last()?.sequence);
     if first > after + 1 && after > 0 {
         tracing::warn!(
-            org = %source.org_id,
+            org = %source.sink.org_id,
             from = after + 1,
             to = first - 1,
             "sequences are missing from the journal: they were trimmed while the sink was disabled, \
              or a restore advanced the sequence"
         );
     }
-    let deliveries = events
-        .iter()
-        .filter(|JournaledEvent { event, .. }| {
-            source.filter.matches(&event.app_id, &event.document, event.kind)
-        })
-        .map(|stored| {
-            delivery(&source.org_id, &unwrap::for_sink(source.unwrap_value, stored), false)
-        })
-        .collect();
-    Some(Batch { deliveries, through: last })
+    let (mut deliveries, mut rebuilt_bytes) = (Vec::new(), 0);
+    for mut stored in events {
+        let sequence = stored.sequence;
+        let rebuilt = replay.as_mut().and_then(|replay| replay.advance(&stored.event));
+        if !source.wants(&stored.event) {
+            continue;
+        }
+        if let Some(images) = rebuilt {
+            rebuilt_bytes += stored.event.images.insert(images).bytes();
+            deliveries.push(with_copy(source, stored));
+        } else if source.renderer.lacks_images(&stored.event) {
+            return Some(Batch { deliveries, through: sequence - 1, lacks_images: true });
+        } else {
+            deliveries.push(source.renderer.delivery(&stored, false));
+        }
+        if rebuilt_bytes >= READ_BYTES_MAX {
+            return Some(Batch { deliveries, through: sequence, lacks_images: false });
+        }
+    }
+    Some(Batch { deliveries, through: last, lacks_images: false })
 }

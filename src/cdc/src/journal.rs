@@ -13,13 +13,13 @@ use peat_gateway_keys::{Binding, KeyError, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::{
     CommitCursors, CursorAdvance, DELIVERY_FROM, DeadLetterReport, ENVELOPE_BYTES_MAX,
-    IDENTITY_FROM, PART_BYTES_MAX, ReportSink, SettleDeadLetters, SinkUpdate, StagePart,
-    StagedDeadLetter, TrimJournal,
+    IDENTITY_FROM, PART_BYTES_MAX, REPAIR_FROM, ReportSink, SettleDeadLetters, SinkUpdate,
+    StagePart, StagedDeadLetter, TrimJournal,
 };
 use peat_gateway_state::ids::{Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query::{self, JournaledEvent};
-use peat_gateway_state::record::{Cursor, DeadLetter, JournalEvent, JournalRow, Sink};
+use peat_gateway_state::record::{Cursor, DeadLetter, JournalEvent, JournalRow, Sink, SinkHistory};
 use peat_gateway_state::{Command, Outcome, ReadError, Reader, Rejection, RejectionKind, codec};
 use sha2::{Digest, Sha256};
 use thiserror::Error;
@@ -135,6 +135,15 @@ pub(crate) trait Journal: Send + Sync + 'static {
     /// Whether failed events can be dead-lettered. This is `false` until an upgrade from a release without
     /// dead letters is finished.
     fn supports_dead_letters(&self) -> Result<bool, ReadError>;
+
+    /// Whether sinks can have checkpoints and warnings, and be repaired.
+    fn supports_repairs(&self) -> bool;
+
+    /// Returns an organization's [lineage](super::sinks::OpenContext::lineage).
+    fn lineage(&self, org: &OrgId) -> Result<String, ReadError>;
+
+    /// Returns a sink's recent attempts, repairs and warnings.
+    fn history(&self, org: &OrgId, sink: &SinkId) -> Result<SinkHistory, ReadError>;
 
     /// Returns a sink's dead letters, oldest first.
     fn dead_letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError>;
@@ -294,6 +303,21 @@ impl Journal for ReplicatedJournal {
     fn supports_dead_letters(&self) -> Result<bool, ReadError> {
         let settings = query::settings(&self.work.handle.local_view())?;
         Ok(settings.is_some_and(|settings| settings.version >= DELIVERY_FROM))
+    }
+
+    fn supports_repairs(&self) -> bool {
+        self.work.handle.cluster_version() >= REPAIR_FROM
+    }
+
+    fn lineage(&self, org: &OrgId) -> Result<String, ReadError> {
+        let view = self.work.handle.local_view();
+        let cluster = query::settings(&view)?.map(|settings| settings.cluster_id);
+        let created_at = query::organization(&view, org)?.map(|found| found.created_at);
+        Ok(format!("{}-{}", hex::encode(cluster.unwrap_or_default()), created_at.unwrap_or(0)))
+    }
+
+    fn history(&self, org: &OrgId, sink: &SinkId) -> Result<SinkHistory, ReadError> {
+        query::sink_history(&self.work.handle.local_view(), org, sink)
     }
 
     fn dead_letters(&self, org: &OrgId, sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError> {

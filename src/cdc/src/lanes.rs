@@ -4,13 +4,14 @@
 //! first event is being retried, the whole lane is parked and all other lanes continue.
 //!
 //! The response to a batch doesn't identify which event was rejected. A lane therefore halves its batch size
-//! until that event is isolated, and doubles it again after each success.
+//! until that event is isolated, and doubles it again after each success. The event's document then moves to a
+//! lane of its own, so that the other documents can show whether the destination accepts anything at all.
 
-use std::collections::VecDeque;
 use std::collections::hash_map::DefaultHasher;
+use std::collections::{HashMap, VecDeque};
 use std::hash::{Hash, Hasher};
 
-use tokio::time::Instant;
+use peat_gateway_state::ids::{AppId, DocumentKey};
 
 use super::sinks::{Delivery, DeliveryLimits};
 
@@ -22,9 +23,22 @@ pub(crate) const WINDOW_BYTES_MAX: usize = 16 << 20;
 /// batch to find the event would redeliver its neighbors.
 const UNBATCHED_BYTES_MIN: usize = 256 << 10;
 
+/// A document within one organization.
+pub(crate) type DocumentId = (AppId, DocumentKey);
+
+/// Returns the document that an event belongs to.
+pub(crate) fn document(delivery: &Delivery) -> DocumentId {
+    (delivery.app.clone(), delivery.document.clone())
+}
+
 /// All lanes of one sink.
 pub(crate) struct Lanes {
+    /// The shared lanes, followed by those for isolated documents.
     lanes: Vec<Lane>,
+    /// The lanes of the documents that are isolated.
+    isolated: HashMap<DocumentId, usize>,
+    /// Lanes for isolated documents that aren't in use.
+    spare: Vec<usize>,
     /// Lanes that can start an attempt, in FIFO order.
     ready: VecDeque<usize>,
     limits: DeliveryLimits,
@@ -39,9 +53,6 @@ struct Lane {
     queue: VecDeque<Delivery>,
     /// Whether the lane is ready, in flight or parked, and so must not be added to the ready queue again.
     is_scheduled: bool,
-    /// The number of consecutive failed attempts for the first event.
-    failures: u32,
-    failing_since: Option<Instant>,
     /// Maximum number of events in the next batch. Set after a batch fails.
     batch_events: Option<usize>,
 }
@@ -51,7 +62,15 @@ impl Lanes {
     pub(crate) fn new(limits: DeliveryLimits) -> Self {
         let mut lanes = Vec::new();
         lanes.resize_with(limits.lanes.max(1), Lane::default);
-        Self { lanes, ready: VecDeque::new(), limits, events: 0, bytes: 0 }
+        Self {
+            lanes,
+            isolated: HashMap::new(),
+            spare: Vec::new(),
+            ready: VecDeque::new(),
+            limits,
+            events: 0,
+            bytes: 0,
+        }
     }
 
     /// Whether there is room for an event of this size.
@@ -64,6 +83,10 @@ impl Lanes {
     pub(crate) fn push(&mut self, delivery: Delivery) {
         self.events += 1;
         self.bytes += delivery.body.len();
+        self.enqueue(delivery);
+    }
+
+    fn enqueue(&mut self, delivery: Delivery) {
         let index = self.index(&delivery);
         let lane = &mut self.lanes[index];
         lane.queue.push_back(delivery);
@@ -102,20 +125,19 @@ impl Lanes {
         Some((index, batch))
     }
 
-    /// Returns the number of consecutive failures of a lane's first event, and the time of the first failure.
-    pub(crate) fn failures(&self, index: usize) -> (u32, Option<Instant>) {
-        let lane = &self.lanes[index];
-        (lane.failures, lane.failing_since)
-    }
-
     /// Removes and returns a lane's queued events of the same document as `first`.
     pub(crate) fn remove_document(&mut self, index: usize, first: &Delivery) -> Vec<Delivery> {
-        let queue = std::mem::take(&mut self.lanes[index].queue);
-        let is_same = |one: &Delivery| one.document == first.document && one.app == first.app;
-        let (removed, left): (Vec<_>, Vec<_>) = queue.into_iter().partition(is_same);
-        self.lanes[index].queue = left.into();
+        let removed = self.take_document(index, first);
         self.release(&removed);
         removed
+    }
+
+    fn take_document(&mut self, index: usize, first: &Delivery) -> Vec<Delivery> {
+        let queue = std::mem::take(&mut self.lanes[index].queue);
+        let is_same = |one: &Delivery| one.document == first.document && one.app == first.app;
+        let (taken, left): (Vec<_>, Vec<_>) = queue.into_iter().partition(is_same);
+        self.lanes[index].queue = left.into();
+        taken
     }
 
     fn release(&mut self, removed: &[Delivery]) {
@@ -123,34 +145,83 @@ impl Lanes {
         self.bytes -= removed.iter().map(|delivery| delivery.body.len()).sum::<usize>();
     }
 
-    /// Releases a batch that was delivered or dead-lettered, so that the lane continues.
+    /// Moves the queued events of a failed event's document to a lane of their own, and returns that lane. The failed
+    /// event counts as in flight there. The shared lane continues.
+    pub(crate) fn isolate(&mut self, index: usize, failed: &Delivery) -> usize {
+        if self.is_isolated(index) {
+            return index;
+        }
+        let queue = self.take_document(index, failed).into();
+        self.schedule(index);
+        let own = self.spare.pop().unwrap_or_else(|| {
+            self.lanes.push(Lane::default());
+            self.lanes.len() - 1
+        });
+        self.lanes[own] = Lane { queue, is_scheduled: true, batch_events: Some(1) };
+        self.isolated.insert(document(failed), own);
+        own
+    }
+
+    /// Whether a lane belongs to a single document.
+    pub(crate) fn is_isolated(&self, index: usize) -> bool {
+        index >= self.limits.lanes.max(1)
+    }
+
+    /// Returns the isolated documents, each with its lane.
+    pub(crate) fn isolated(&self) -> &HashMap<DocumentId, usize> {
+        &self.isolated
+    }
+
+    /// Releases a batch that was delivered, so that the lane continues. An isolated document returns to its shared lane.
     pub(crate) fn complete(&mut self, index: usize, batch: &[Delivery]) {
         self.release(batch);
+        if let (true, Some(first)) = (self.is_isolated(index), batch.first()) {
+            return self.dissolve(index, first);
+        }
         let lane = &mut self.lanes[index];
-        lane.failures = 0;
-        lane.failing_since = None;
         lane.batch_events = lane
             .batch_events
             .map(|limit| limit * 2)
             .filter(|limit| *limit < self.limits.batch_events);
+        self.schedule(index);
+    }
+
+    /// Releases an event that was dead-lettered. Returns whether its document stays isolated, because it has more events.
+    pub(crate) fn set_aside(&mut self, index: usize, delivery: &Delivery) -> bool {
+        if !self.is_isolated(index) || self.lanes[index].queue.is_empty() {
+            self.complete(index, std::slice::from_ref(delivery));
+            return false;
+        }
+        self.release(std::slice::from_ref(delivery));
+        self.schedule(index);
+        true
+    }
+
+    fn dissolve(&mut self, index: usize, of: &Delivery) {
+        self.isolated.remove(&document(of));
+        self.spare.push(index);
+        for delivery in std::mem::take(&mut self.lanes[index]).queue {
+            self.enqueue(delivery);
+        }
+    }
+
+    /// Makes a lane that has no attempt in flight ready, if it has events.
+    fn schedule(&mut self, index: usize) {
+        let lane = &mut self.lanes[index];
         lane.is_scheduled = !lane.queue.is_empty();
         if lane.is_scheduled {
             self.ready.push_back(index);
         }
     }
 
-    /// Requeues a batch at the front and parks the lane until [`Lanes::wake`]. Returns the number of times
-    /// that its first event has failed.
-    pub(crate) fn park(&mut self, index: usize, batch: Vec<Delivery>) -> u32 {
+    /// Requeues a batch at the front and parks the lane until [`Lanes::wake`].
+    pub(crate) fn park(&mut self, index: usize, batch: Vec<Delivery>) {
         let lane = &mut self.lanes[index];
         #[cfg(feature = "mutants")]
         let batch = requeue_at_back(&mut lane.queue, batch);
         for delivery in batch.into_iter().rev() {
             lane.queue.push_front(delivery);
         }
-        lane.failures = lane.failures.saturating_add(1);
-        lane.failing_since.get_or_insert_with(Instant::now);
-        lane.failures
     }
 
     /// Requeues a batch at the front, to retry when the circuit breaker allows. Not counted as a lane failure.
@@ -178,10 +249,15 @@ impl Lanes {
     }
 
     fn index(&self, delivery: &Delivery) -> usize {
+        if !self.isolated.is_empty()
+            && let Some(own) = self.isolated.get(&document(delivery))
+        {
+            return *own;
+        }
         let mut hasher = DefaultHasher::new();
         delivery.app.as_str().hash(&mut hasher);
         delivery.document.as_str().hash(&mut hasher);
-        (hasher.finish() % self.lanes.len() as u64) as usize
+        (hasher.finish() % self.limits.lanes.max(1) as u64) as usize
     }
 }
 

@@ -23,11 +23,15 @@
 //! * `supervisor`: starts and stops the workers.
 //! * `feed`: reads the journal ahead of a worker.
 //! * `content`: reads document snapshots when the journal no longer has the events.
-//! * `encoder`: serializes events to JSON for all sinks.
+//! * `render`: applies a sink's payload, unwrapping and `redaction`. `encoder` serializes the result, and `schemas`
+//!   describes it.
+//! * `replay`: rebuilds whole documents for events that were journaled with patches only.
+//! * `open`: builds a sink's destination and renderer.
 //! * `worker`: the delivery loop of one sink, built on `lanes`, `circuit_breaker`, `retry` and `progress`.
 //! * `dead_letters`, `dead_letter_sync`: dead letters, and their synchronization with the cluster.
 //! * `attempt_log`: a sink's recent attempts, replicated so that any node can report them.
 //! * `committer`, `trimmer`: commit cursors and trim the journal in the replicated state.
+//! * `verify`: compares a destination with the documents. `gate` keeps its repairs in order with deliveries.
 //! * `journal`: the interface to the cluster.
 //! * `sinks`: the destinations. They depend neither on Raft nor on one another.
 
@@ -40,18 +44,25 @@ mod dead_letter_sync;
 mod dead_letters;
 mod encoder;
 mod feed;
+mod gate;
 mod journal;
 mod lanes;
 mod metrics;
+mod open;
 #[cfg(test)]
 #[path = "../../../cluster/tests/it/support/ports.rs"]
 mod ports;
 mod progress;
+pub mod redaction;
+mod render;
+mod replay;
 mod retry;
+pub mod schemas;
 pub mod sinks;
 mod supervisor;
 mod trimmer;
 pub mod unwrap;
+mod verify;
 pub mod versions;
 mod worker;
 
@@ -62,8 +73,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peat_gateway_leader::LeaderWork;
+use tokio_util::task::AbortOnDropHandle;
 
-pub use encoder::test_event;
+pub use encoder::{test_event, test_event_with};
 pub use peat_gateway_api_types::SinkState;
 
 /// Delivers to every enabled sink until `work.shutdown` is canceled or the cluster rejects this leader's
@@ -73,9 +85,12 @@ pub use peat_gateway_api_types::SinkState;
 pub async fn run(work: LeaderWork, settings: sinks::NodeSettings, registry: prometheus::Registry) {
     let shutdown = work.shutdown.clone();
     let metrics = metrics::Registered::new(registry);
-    let journal = Arc::new(journal::ReplicatedJournal::new(work));
+    let journal = Arc::new(journal::ReplicatedJournal::new(work.clone()));
+    let gates = Arc::new(gate::Gates::default());
+    let verifying = verify::run(work, Arc::clone(&journal), settings.clone(), Arc::clone(&gates));
+    let _verifying = AbortOnDropHandle::new(tokio::spawn(verifying));
     let timing = supervisor::Timing::default();
-    Box::pin(supervisor::run(journal, settings, metrics.metrics(), timing, shutdown)).await;
+    Box::pin(supervisor::run(journal, settings, gates, metrics.metrics(), timing, shutdown)).await;
 }
 
 fn milliseconds(time: Duration) -> u64 {

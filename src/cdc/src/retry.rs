@@ -1,10 +1,7 @@
 //! Backoff between delivery attempts.
 //!
-//! This module only computes delays; `worker::failures` decides when to stop retrying. A rejected event is
-//! dead-lettered as soon as it fails in a batch of its own. An event that fails transiently is dead-lettered
-//! after the sink's `attempts_max` attempts or, if that is unset, after at least `DEFAULT_ATTEMPTS_MAX` attempts during
-//! which other events were delivered. If an event can't be dead-lettered, it is retried. While the
-//! destination is down, retries continue until the sink is disabled after five days. No event is dropped.
+//! This module only computes delays; `worker::failures` decides when to stop retrying. If an event can't be
+//! dead-lettered, it is retried. While the destination is down, retries continue until the sink is disabled after five days. No event is dropped.
 
 use std::time::Duration;
 
@@ -40,12 +37,29 @@ impl Backoff {
 pub(crate) struct RetryPolicy {
     /// A lane's backoff after a transient failure.
     pub(crate) transient: Backoff,
-    /// A lane's longer backoff after the destination has rejected an event.
+    /// A lane's longer backoff after a rejected event could not be dead-lettered.
     pub(crate) rejected: Backoff,
     /// The backoff of all lanes while the destination is down.
     pub(crate) down: Backoff,
     /// Upper limit for `Retry-After`, so that a bad header can't stall a sink indefinitely.
     pub(crate) retry_after_max: Duration,
+    /// How long events must keep failing before deliveries that merely overlapped their first attempt count as
+    /// evidence against them.
+    pub(crate) overlap_wait: Duration,
+    /// Minimum delay before a dead letter is retried automatically.
+    pub(crate) dead_letter_min: Duration,
+    /// Maximum delay between automatic retries of a dead letter.
+    pub(crate) dead_letter_max: Duration,
+    /// The interval between checks of the destination.
+    pub(crate) check_interval: Duration,
+}
+
+impl RetryPolicy {
+    /// Returns the delay before the next automatic retry of a dead letter of this age. Waiting for as long as it has
+    /// existed doubles the intervals, without storing a counter.
+    pub(crate) fn dead_letter_delay(&self, age: Duration) -> Duration {
+        age.clamp(self.dead_letter_min, self.dead_letter_max)
+    }
 }
 
 impl Default for RetryPolicy {
@@ -64,6 +78,10 @@ impl Default for RetryPolicy {
             },
             down: Backoff { min: Duration::from_millis(50), ..fast },
             retry_after_max: Duration::from_secs(3600),
+            overlap_wait: Duration::from_secs(10),
+            dead_letter_min: Duration::from_secs(30),
+            dead_letter_max: Duration::from_secs(3600),
+            check_interval: Duration::from_secs(5),
         }
     }
 }

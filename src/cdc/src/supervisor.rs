@@ -13,12 +13,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::attempt_log::AttemptLog;
 use super::committer::{self, Pending};
-use super::content::{self, Contents};
+use super::content::Contents;
+use super::gate::Gates;
 use super::journal::{BlockingReadError, Journal, read_blocking};
 use super::metrics::Metrics;
+use super::open::{self, Opened};
 use super::retry::{Backoff, RetryPolicy};
-use super::sinks::credentials::SinkCredentials;
-use super::sinks::{Destination, Failure, NodeSettings, OpenContext, SinkType};
+use super::sinks::{Failure, NodeSettings};
 use super::trimmer;
 use super::worker::{self, WorkerContext};
 
@@ -62,6 +63,7 @@ type StartError = Box<dyn std::error::Error + Send + Sync>;
 pub(crate) async fn run<J: Journal>(
     journal: Arc<J>,
     settings: NodeSettings,
+    gates: Arc<Gates>,
     metrics: Arc<Metrics>,
     timing: Timing,
     shutdown: CancellationToken,
@@ -82,7 +84,7 @@ pub(crate) async fn run<J: Journal>(
         trimmer_stop.clone(),
         fenced.clone(),
     ));
-    let environment = Arc::new(Environment { journal, settings, metrics, timing, commits });
+    let environment = Arc::new(Environment { journal, settings, gates, metrics, timing, commits });
     let mut workers = Workers { environment, running: BTreeMap::new() };
     tokio::select! {
         () = shutdown.cancelled() => {}
@@ -106,6 +108,7 @@ pub(crate) async fn run<J: Journal>(
 struct Environment<J> {
     journal: Arc<J>,
     settings: NodeSettings,
+    gates: Arc<Gates>,
     metrics: Arc<Metrics>,
     timing: Timing,
     commits: Arc<Pending>,
@@ -113,6 +116,8 @@ struct Environment<J> {
 
 struct Running {
     revision: u64,
+    /// Whether the cluster supported repairs when the worker started. An upgrade restarts the worker.
+    supports_repairs: bool,
     stop: CancellationToken,
     task: JoinHandle<Option<Cursor>>,
     /// The worker's result, once its task has been joined.
@@ -155,13 +160,16 @@ impl<J: Journal> Workers<J> {
     }
 
     async fn reconcile(&mut self, desired: &BTreeMap<SinkKey, Sink>) {
+        let supports_repairs = self.environment.journal.supports_repairs();
         let to_stop: Vec<SinkKey> = self
             .running
             .iter()
             .filter(|(key, running)| {
                 let is_current =
                     desired.get(key).is_some_and(|sink| sink.revision == running.revision);
-                !is_current || running.task.is_finished()
+                !is_current
+                    || running.supports_repairs != supports_repairs
+                    || running.task.is_finished()
             })
             .map(|(key, _)| key.clone())
             .collect();
@@ -203,10 +211,11 @@ impl<J: Journal> Workers<J> {
 
     fn start(&mut self, key: SinkKey, sink: Sink, previous: Option<Cursor>) {
         let stop = CancellationToken::new();
-        let revision = sink.revision;
+        let (revision, supports_repairs) =
+            (sink.revision, self.environment.journal.supports_repairs());
         let environment = Arc::clone(&self.environment);
         let task = tokio::spawn(serve(environment, sink, previous, stop.clone()));
-        self.running.insert(key, Running { revision, stop, task, result: None });
+        self.running.insert(key, Running { revision, supports_repairs, stop, task, result: None });
     }
 }
 
@@ -277,8 +286,10 @@ async fn prepare<J: Journal>(
         && previous.acknowledged >= cursor.acknowledged
     {
         (cursor.acknowledged, cursor.ahead) = (previous.acknowledged, previous.ahead.clone());
+        cursor.checkpoint = previous.checkpoint.clone().or(cursor.checkpoint);
     }
-    let destination = open(environment, sink, &cursor).await?;
+    let Opened { destination, renderer } =
+        open::for_delivery(journal, &environment.settings, sink, &cursor).await?;
     let contents =
         cursor.is_catching_up().then(|| Contents::new(journal.view(), sink.clone())).transpose()?;
     if let Some(through) = contents.as_ref().map(|contents| contents.through) {
@@ -294,32 +305,9 @@ async fn prepare<J: Journal>(
         metrics: environment.metrics.sink(&sink.org_id, &sink.sink_id),
         attempt_log: Arc::clone(attempt_log),
         sink: sink.clone(),
-        destination,
+        destination: environment.gates.guard(sink, destination),
+        renderer,
         cursor,
         contents,
     })
-}
-
-async fn open<J: Journal>(
-    environment: &Environment<J>,
-    sink: &Sink,
-    cursor: &Cursor,
-) -> Result<Arc<dyn Destination>, StartError> {
-    let (journal, org) = (Arc::clone(&environment.journal), sink.org_id.clone());
-    let credentials = journal.credentials(sink).await?;
-    let credentials =
-        credentials.map(|plaintext| SinkCredentials::from_json(&plaintext)).transpose()?;
-    let unwrap_value = sink.unwrap_value;
-    let context = OpenContext {
-        org: &sink.org_id,
-        writer: format!("{}/{}", sink.sink_id, cursor.round.unwrap_or(0)),
-        credentials: &credentials.unwrap_or_default(),
-        epoch: journal.epoch(),
-        node: &environment.settings,
-        documents: Arc::new(move |app, key| {
-            let stored = content::document(journal.view().as_ref(), &org, app, key)?;
-            Ok(stored.map(|stored| super::unwrap::for_sink(unwrap_value, &stored).into_owned()))
-        }),
-    };
-    Ok(SinkType::read(&sink.sink_type)?.open(&context)?)
 }

@@ -78,7 +78,7 @@ impl RecordedCluster {
         );
         let nats = "--nats cdc --nats-url nats://127.0.0.1:9";
         for (destination, credentials) in [
-            (format!("--webhook {endpoint}"), webhook),
+            (format!("--webhook {endpoint} --attempts-max 1"), webhook),
             (nats.to_owned(), json!({ "user": "gateway", "password": canary::NATS_PASSWORD })),
             (nats.to_owned(), json!({ "token": canary::NATS_TOKEN })),
             (nats.to_owned(), json!({ "creds": creds })),
@@ -247,6 +247,7 @@ impl RecordedCluster {
         let any = self.cluster.any();
         let documents = any.read("/orgs/acme/formations/field/documents").await;
         self.ids.push(("document_id", string(&documents[0]["doc_id"])));
+        self.ids.push(("name", "state-event.json".to_owned()));
         let listed = any.read("/openapi.json").await;
         let listed = listed["paths"].as_object().expect("paths").iter();
         let read = listed.filter(|(path, methods)| {

@@ -25,6 +25,9 @@ impl SinkType {
 
     /// Converts a stored form to its API representation.
     pub fn to_json(stored: &SinkKind) -> Value {
+        if let Some(settings) = super::postgres::upgraded(stored) {
+            return json!({ "Postgres": settings });
+        }
         match stored {
             SinkKind::Described { kind, settings, .. } => {
                 json!({ kind: serde_json::from_str::<Value>(settings).unwrap_or_default() })

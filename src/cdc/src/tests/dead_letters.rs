@@ -13,12 +13,11 @@ use peat_gateway_state::record::{
 use super::{MemoryJournal, Run, Scripted, eventually};
 use crate::attempt_log::FAILING_MS_MAX;
 use crate::dead_letters::DeadLetters;
-use crate::feed::delivery;
 use crate::journal::Journal;
 use crate::sinks::{Failure, FailureClass};
 use crate::worker::failures::DEFAULT_ATTEMPTS_MAX;
 
-fn journal() -> (Arc<MemoryJournal>, Sink) {
+pub(super) fn journal() -> (Arc<MemoryJournal>, Sink) {
     let journal = MemoryJournal::new();
     journal.state.lock().unwrap().supports_dead_letters = true;
     let sink = journal.put_sink(SinkKind::File { name: "unused".into() }, true, 1);
@@ -26,7 +25,7 @@ fn journal() -> (Arc<MemoryJournal>, Sink) {
 }
 
 /// Returns a destination that fails the document `bad` while the returned flag is set.
-fn failing_while_set(class: FailureClass) -> (Arc<Scripted>, Arc<AtomicBool>) {
+pub(super) fn failing_while_set(class: FailureClass) -> (Arc<Scripted>, Arc<AtomicBool>) {
     let switch = Arc::new(AtomicBool::new(true));
     let fails = Arc::clone(&switch);
     let scripted = Scripted::new(move |delivery, _| {
@@ -36,12 +35,15 @@ fn failing_while_set(class: FailureClass) -> (Arc<Scripted>, Arc<AtomicBool>) {
     (Arc::new(scripted), switch)
 }
 
-fn documents(names: &[&str]) -> Vec<String> {
+pub(super) fn documents(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
 /// Waits until the cursor reaches the end and the dead letters match `expected`.
-async fn wait_for_dead_letters(journal: &MemoryJournal, expected: &[(u64, DeadLetterState)]) {
+pub(super) async fn wait_for_dead_letters(
+    journal: &MemoryJournal,
+    expected: &[(u64, DeadLetterState)],
+) {
     eventually("the dead letters match", async || {
         let cursor = journal.committed();
         let state = journal.state.lock().unwrap();
@@ -64,10 +66,11 @@ async fn later_events_are_blocked_by_a_rejected_one_and_follow_it_in_order() {
     journal.append(&documents(&["bad", "b"]));
     wait_for_dead_letters(&journal, &[(2, Refused), (4, Due), (6, Due)]).await;
     // The first dead letter is rejected again, so the later ones aren't attempted.
+    let before = journal.state.lock().unwrap().dead_letters[&2].0.attempts;
     journal.redrive(&[]);
     eventually("the first dead letter is retried", async || {
         let attempts = journal.state.lock().unwrap().dead_letters[&2].0.attempts;
-        if attempts == 2 { Ok(()) } else { Err(format!("{attempts}")) }
+        if attempts == before + 1 { Ok(()) } else { Err(format!("{attempts}")) }
     })
     .await;
     run.crash().await;
@@ -93,14 +96,18 @@ async fn later_events_are_blocked_by_a_rejected_one_and_follow_it_in_order() {
 async fn with_relaxed_order_only_the_rejected_event_is_dead_lettered() {
     let (journal, mut sink) = journal();
     sink.order = Some(DeliveryOrder::Relaxed);
-    let scripted = Arc::new(Scripted::new(|delivery, before| {
-        let fails = delivery.sequence == 2 && before == 0;
+    let switch = Arc::new(AtomicBool::new(true));
+    let is_rejecting = Arc::clone(&switch);
+    let scripted = Arc::new(Scripted::new(move |delivery, _| {
+        let fails = delivery.sequence == 2 && is_rejecting.load(Ordering::SeqCst);
         let rejection = Failure::new(FailureClass::Rejected, "no");
         async move { if fails { Err(rejection) } else { Ok(()) } }.boxed()
     }));
     journal.append(&documents(&["a", "a", "a"]));
-    let run = Run::start(&journal, &sink, Arc::clone(&scripted) as _);
+    let run =
+        Run::start(&journal, &Sink { attempts_max: Some(2), ..sink }, Arc::clone(&scripted) as _);
     wait_for_dead_letters(&journal, &[(2, DeadLetterState::Refused)]).await;
+    switch.store(false, Ordering::SeqCst);
     journal.redrive(&[2]);
     wait_for_dead_letters(&journal, &[]).await;
     run.stop().await;
@@ -127,10 +134,10 @@ async fn event_that_keeps_failing_while_others_succeed_is_dead_lettered() {
 
 #[test]
 fn redrive_results_are_reported_before_new_dead_letters() {
-    let (journal, _) = journal();
+    let (journal, sink) = journal();
     journal.append(&documents(&["a", "b"]));
     let events = journal.events(&super::memory::org(), 0).unwrap();
-    let [old, new] = [0, 1].map(|at| delivery(&super::memory::org(), &events[at], false));
+    let [old, new] = [0, 1].map(|at| super::source(&sink).renderer.delivery(&events[at], false));
     let mut queue = DeadLetters::default();
     queue.dead_letter(&new, 1, None);
     queue.record_delivered(old.sequence);
@@ -181,6 +188,8 @@ async fn wait_for_halt(journal: &MemoryJournal, cause: HaltCause) {
 async fn full_dead_letter_queue_suspends_the_sink_without_skipping_events() {
     let (journal, sink) = journal();
     journal.append(&vec!["bad".to_owned(); DEAD_LETTERS_MAX as usize + 5]);
+    // Only this event, which is beyond the window, can show that the destination works.
+    journal.append(&documents(&["a"]));
     let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Rejected).0);
     wait_for_halt(&journal, HaltCause::LettersFull).await;
     assert_eq!(run.stop().await.acknowledged, DEAD_LETTERS_MAX);

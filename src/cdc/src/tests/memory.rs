@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use peat_gateway_cluster::Changes;
+use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{CursorAdvance, DeadLetterReport, SinkUpdate};
 use peat_gateway_state::ids::{AppId, DocumentKey, Epoch, Hash32, OrgId, SinkId};
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{
     CURSOR_RANGES_MAX, Cursor, DeadLetter, DeadLetterState, EventKind, JournalEvent, Sink,
-    SinkFilter, SinkKind, event_id,
+    SinkFilter, SinkHistory, SinkKind, event_id,
 };
 use peat_gateway_state::{ReadError, Reader, Rejection, RejectionKind};
 use sha2::{Digest, Sha256};
@@ -193,7 +194,7 @@ impl State {
                 attempts: entry.attempts,
                 answer: entry.answer,
                 answer_headers: entry.answer_headers,
-                set_aside_at: 1,
+                set_aside_at: unix_ms(),
                 refused_at: None,
                 bytes: 1,
             };
@@ -212,7 +213,7 @@ impl State {
     }
 
     fn advance(&mut self, advance: CursorAdvance, epoch: Epoch) {
-        let CursorAdvance { sink_id, acknowledged, ahead, .. } = advance;
+        let CursorAdvance { sink_id, acknowledged, ahead, checkpoint, .. } = advance;
         let Some(stored) = self.cursors.get(&sink_id) else { return };
         let mut violations = Vec::new();
         if acknowledged > self.last || ahead.len() > CURSOR_RANGES_MAX {
@@ -239,7 +240,9 @@ impl State {
             }
         }
         if acknowledged >= stored.acknowledged {
-            let cursor = Cursor { acknowledged, ahead, epoch, ..Cursor::default() };
+            let trouble = stored.trouble.clone();
+            let cursor =
+                Cursor { trouble, acknowledged, ahead, epoch, checkpoint, ..Cursor::default() };
             self.cursors.insert(sink_id, cursor);
         }
         self.violations.extend(violations);
@@ -271,7 +274,13 @@ impl Journal for MemoryJournal {
     }
 
     async fn report(&self, _sink: &Sink, reports: SinkUpdate) -> Result<(), WorkError> {
-        self.state.lock().unwrap().reports.push(reports);
+        let mut state = self.state.lock().unwrap();
+        if let (SinkUpdate::Tried { trouble, .. }, Some(cursor)) =
+            (&reports, state.cursors.get_mut(&sink_id()))
+        {
+            cursor.trouble.clone_from(trouble);
+        }
+        state.reports.push(reports);
         Ok(())
     }
 
@@ -304,6 +313,18 @@ impl Journal for MemoryJournal {
 
     fn supports_dead_letters(&self) -> Result<bool, ReadError> {
         Ok(self.state.lock().unwrap().supports_dead_letters)
+    }
+
+    fn supports_repairs(&self) -> bool {
+        true
+    }
+
+    fn lineage(&self, _org: &OrgId) -> Result<String, ReadError> {
+        Ok("test".to_owned())
+    }
+
+    fn history(&self, _org: &OrgId, _sink: &SinkId) -> Result<SinkHistory, ReadError> {
+        Ok(SinkHistory::default())
     }
 
     fn dead_letters(&self, _org: &OrgId, _sink: &SinkId) -> Result<Vec<DeadLetter>, ReadError> {

@@ -4,6 +4,7 @@ mod contract;
 mod dead_letters;
 mod faults;
 mod memory;
+mod outages;
 mod parts;
 mod run;
 mod supervision;
@@ -21,7 +22,7 @@ use super::sinks::{Destination, NodeSettings, OpenContext, SinkType};
 pub(crate) use contract::{Received, Target, check_contract};
 pub(crate) use faults::{Flaky, Rejecting, Scripted};
 pub(crate) use memory::MemoryJournal;
-pub(crate) use run::{Run, fast_retry_policy};
+pub(crate) use run::{Run, fast_retry_policy, source};
 
 /// Builds a destination from a `sink_type` and encoded credentials, as the supervisor does.
 pub(crate) fn open(

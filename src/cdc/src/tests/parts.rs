@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use peat_gateway_state::record::{CURSOR_RANGES_MAX, Cursor, Sink, SinkFilter, SinkKind};
+use peat_gateway_state::record::{CURSOR_RANGES_MAX, Cursor, Sink, SinkKind};
 use proptest::prelude::*;
 use tokio::time::Instant;
 
 use super::memory::org;
 use super::{MemoryJournal, Run, Scripted, eventually, fast_retry_policy};
 use crate::circuit_breaker::CircuitBreaker;
-use crate::feed::{Source, batch};
+use crate::feed::batch;
 use crate::journal::Journal;
 use crate::progress::Progress;
 use crate::retry::RetryPolicy;
@@ -28,9 +28,9 @@ fn any_kind() -> SinkKind {
 fn event_json_has_the_documented_fields_in_one_line() {
     let journal = MemoryJournal::new();
     journal.append(&["units:7".into(), "units:7".into()]);
-    let source = Source { org_id: org(), filter: SinkFilter::default(), unwrap_value: None };
+    let source = super::source(&journal.put_sink(any_kind(), true, 1));
     let events = journal.events(&org(), 0).unwrap();
-    let encoded = batch(&source, 0, &events).unwrap();
+    let encoded = batch(&source, 0, events.clone(), None).unwrap();
     let event = &events[1].event;
     let expected = format!(
         "{{\"org_id\":\"acme\",\"app_id\":\"alpha\",\"document_id\":\"units:7\",\
@@ -49,8 +49,8 @@ fn patches_that_are_not_json_are_sent_as_a_string() {
     let mut events = journal.events(&org(), 0).unwrap();
     events[0].event.patches = b"{\"torn\":\n".to_vec();
     events[1].event.patches = Vec::new();
-    let source = Source { org_id: org(), filter: SinkFilter::default(), unwrap_value: None };
-    let encoded = batch(&source, 0, &events).unwrap();
+    let source = super::source(&journal.put_sink(any_kind(), true, 1));
+    let encoded = batch(&source, 0, events.clone(), None).unwrap();
     let json = |n: usize| -> serde_json::Value {
         serde_json::from_slice(&encoded.deliveries[n].body).unwrap()
     };

@@ -11,10 +11,13 @@ use tokio_util::sync::CancellationToken;
 use super::MemoryJournal;
 use crate::attempt_log::AttemptLog;
 use crate::committer::{self, Pending};
+use crate::feed::Source;
 use crate::journal::Journal;
 use crate::metrics::Registered;
+use crate::render::Renderer;
 use crate::retry::{Backoff, RetryPolicy};
 use crate::sinks::Destination;
+use crate::sinks::credentials::SinkCredentials;
 use crate::worker::{self, WorkerContext};
 
 /// Returns short delays that keep tests fast.
@@ -29,7 +32,17 @@ pub(crate) fn fast_retry_policy() -> RetryPolicy {
         rejected: quick,
         down: quick,
         retry_after_max: Duration::from_secs(5),
+        overlap_wait: Duration::from_millis(100),
+        check_interval: Duration::from_millis(20),
+        dead_letter_min: Duration::from_secs(3600),
+        dead_letter_max: Duration::from_secs(3600),
     }
+}
+
+/// Returns the source of a sink's events.
+pub(crate) fn source(sink: &Sink) -> Source {
+    let renderer = Renderer::new(sink, &SinkCredentials::default()).unwrap();
+    Source { sink: sink.clone(), renderer: Arc::new(renderer) }
 }
 
 /// A running worker.
@@ -48,6 +61,16 @@ impl Run {
         sink: &Sink,
         destination: Arc<dyn Destination>,
     ) -> Self {
+        Self::with_policy(journal, sink, destination, fast_retry_policy())
+    }
+
+    /// Like [`Run::start`], with other delays.
+    pub(crate) fn with_policy(
+        journal: &Arc<MemoryJournal>,
+        sink: &Sink,
+        destination: Arc<dyn Destination>,
+        policy: RetryPolicy,
+    ) -> Self {
         let metrics = Registered::new(Registry::new());
         let commits = Arc::new(Pending::default());
         let (stop, closing) = (CancellationToken::new(), CancellationToken::new());
@@ -65,7 +88,8 @@ impl Run {
             cursor: journal.committed(),
             dead_letters: journal.dead_letters(&sink.org_id, &sink.sink_id).unwrap(),
             commits,
-            policy: fast_retry_policy(),
+            policy,
+            renderer: source(sink).renderer,
             metrics: metrics.metrics().sink(&sink.org_id, &sink.sink_id),
             attempt_log: Arc::clone(&attempt_log),
             contents: None,

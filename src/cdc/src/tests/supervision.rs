@@ -34,6 +34,7 @@ fn start(journal: &Arc<MemoryJournal>, root: &Path) -> Delivery {
     let task = tokio::spawn(Box::pin(supervisor::run(
         Arc::clone(journal),
         settings,
+        Arc::default(),
         metrics.metrics(),
         timing,
         shutdown.clone(),

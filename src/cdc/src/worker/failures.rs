@@ -1,4 +1,4 @@
-//! Handles failed delivery attempts by backing off, splitting the batch, or dead-lettering the event.
+//! Handles failed delivery attempts by backing off, splitting the batch, isolating the document, or dead-lettering the event.
 
 use std::time::Duration;
 
@@ -6,16 +6,23 @@ use peat_gateway_state::record::HaltCause;
 use tokio::time::Instant;
 
 use super::Worker;
+use super::evidence::Start;
 use crate::journal::Journal;
 use crate::sinks::{Delivery, Failure, FailureClass};
 
-/// If a sink has no `attempts_max`, an event is dead-lettered after this many failed attempts, provided that
-/// other events were delivered in the meantime.
+/// If a sink has no `attempts_max`, an event that fails transiently is treated like a rejected one after this many
+/// attempts.
 pub(crate) const DEFAULT_ATTEMPTS_MAX: u32 = 16;
 
 impl<J: Journal> Worker<J> {
     /// Decides whether a failed batch is retried, split or dead-lettered.
-    pub(super) fn fail(&mut self, lane: usize, batch: Vec<Delivery>, failure: &Failure) {
+    pub(super) fn fail(
+        &mut self,
+        (lane, start): (usize, Start),
+        batch: Vec<Delivery>,
+        failure: &Failure,
+    ) {
+        self.note_loss(failure);
         let now = Instant::now();
         let delay = if failure.class == FailureClass::Down {
             if let Some(delay) = self.breaker.trip(&self.policy, now) {
@@ -26,7 +33,7 @@ impl<J: Journal> Worker<J> {
             Some(Duration::ZERO)
         } else {
             self.breaker.record_response(now);
-            self.fail_in_lane(lane, batch, failure)
+            self.fail_in_lane((lane, start), batch, failure)
         };
         if let Some(retry_delay) = failure.retry_after {
             self.breaker.open_for(retry_delay.min(self.policy.retry_after_max), now);
@@ -34,6 +41,7 @@ impl<J: Journal> Worker<J> {
         let open_for = self.breaker.half_opens_at(now).map_or(Duration::ZERO, |at| at - now);
         match delay {
             Some(delay) => self.attempt_log.record_failure(failure, delay.max(open_for)),
+            None if self.evidence.has_suspects() => {}
             None => self.attempt_log.record_recovery(),
         }
         if failure.class == FailureClass::Gone {
@@ -45,31 +53,55 @@ impl<J: Journal> Worker<J> {
     /// continues immediately.
     fn fail_in_lane(
         &mut self,
-        lane: usize,
+        (mut lane, start): (usize, Start),
         batch: Vec<Delivery>,
         failure: &Failure,
     ) -> Option<Duration> {
-        if let [delivery] = &batch[..]
-            && self.should_dead_letter(lane, delivery, failure)
-        {
-            self.dead_letter(lane, delivery, failure);
-            self.lanes.complete(lane, &batch);
-            return None;
-        }
+        let through = batch.iter().map(|delivery| delivery.sequence).max().unwrap_or(0);
         self.lanes.halve(lane, batch.len());
         if failure.class == FailureClass::Rejected && batch.len() > 1 {
+            self.evidence.record_split(lane, start, through);
             self.lanes.requeue(lane, batch);
             return None;
         }
+        let failures = self.evidence.record_failure(lane, start, through);
+        let mut backoff = self.policy.transient;
+        if let [delivery] = &batch[..] {
+            let is_suspect = match failure.class {
+                FailureClass::Rejected => true,
+                FailureClass::Transient => failures >= DEFAULT_ATTEMPTS_MAX,
+                FailureClass::Down | FailureClass::Gone => false,
+            };
+            if self.is_final((lane, failures), delivery, failure, is_suspect) {
+                if self.can_dead_letter(delivery) {
+                    self.dead_letter((lane, failures), delivery, failure);
+                    return None;
+                }
+                backoff = self.policy.rejected;
+            }
+            if is_suspect {
+                let shared = lane;
+                lane = self.lanes.isolate(shared, delivery);
+                self.evidence.transfer(shared, lane);
+            }
+        }
+        if failure.class == FailureClass::Gone {
+            backoff = self.policy.rejected;
+        }
         let first = batch.first().map(|delivery| (delivery.sequence, delivery.event_id));
-        let (sequence, event_id) = first.unwrap_or_default();
-        let failures = self.lanes.park(lane, batch);
-        let delay = match failure.class {
-            FailureClass::Transient | FailureClass::Down => self.policy.transient.delay(failures),
-            FailureClass::Rejected | FailureClass::Gone => self.policy.rejected.delay(failures),
+        self.lanes.park(lane, batch);
+        let may_be_outage = self.lanes.is_isolated(lane)
+            && !self.evidence.implicates(lane)
+            && self.sink.attempts_max.is_none();
+        let delay = if may_be_outage {
+            self.hold(lane)
+        } else {
+            self.wake_after(lane, backoff.delay(failures))
         };
         // Log at exponentially growing intervals, so that a long outage doesn't flood the log.
-        if failures.is_power_of_two() {
+        self.failed_attempts += 1;
+        if self.failed_attempts.is_power_of_two() {
+            let (sequence, event_id) = first.unwrap_or_default();
             let (org, sink, class) =
                 (&self.sink.org_id, &self.sink.sink_id, failure.class.as_str());
             tracing::warn!(
@@ -77,32 +109,47 @@ impl<J: Journal> Worker<J> {
                 "delivery failed; retrying"
             );
         }
+        Some(delay)
+    }
+
+    fn wake_after(&mut self, lane: usize, delay: Duration) -> Duration {
         self.parked.push(Box::pin(async move {
             tokio::time::sleep(delay).await;
             lane
         }));
-        Some(delay)
+        delay
     }
 
-    /// Whether an event becomes a dead letter: the destination rejects the event, or keeps failing
-    /// on this event while accepting others.
-    fn should_dead_letter(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) -> bool {
-        let (failures, since) = self.lanes.failures(lane);
-        let is_permanent = match failure.class {
-            FailureClass::Rejected => true,
-            FailureClass::Transient => match self.sink.attempts_max {
-                Some(attempts_max) => failures + 1 >= attempts_max,
-                None => {
-                    failures + 1 >= DEFAULT_ATTEMPTS_MAX
-                        && since.zip(self.last_delivered_at).is_some_and(|(since, at)| at > since)
-                }
-            },
-            FailureClass::Down | FailureClass::Gone => false,
-        };
-        if !is_permanent || delivery.is_letter {
-            return is_permanent;
+    /// Whether the worker should stop retrying an event that failed in a batch of its own.
+    fn is_final(
+        &self,
+        (lane, failures): (usize, u32),
+        delivery: &Delivery,
+        failure: &Failure,
+        is_suspect: bool,
+    ) -> bool {
+        if !matches!(failure.class, FailureClass::Rejected | FailureClass::Transient) {
+            return false;
         }
-        // If the dead-letter queue is full, the event stays in its lane and blocks it.
+        // A dead letter is retried on its own schedule anyway.
+        let returns = delivery.is_letter
+            && (failure.class == FailureClass::Rejected
+                || self.dead_letters.queue.is_automatic(delivery.sequence));
+        let is_bad = is_suspect && self.evidence.is_bad(lane);
+        returns
+            || match self.sink.attempts_max {
+                Some(attempts_max) => {
+                    failures >= attempts_max || is_bad && failure.class == FailureClass::Rejected
+                }
+                None => is_bad,
+            }
+    }
+
+    /// Whether the cluster can store an event as a dead letter. If not, the event stays in its lane.
+    fn can_dead_letter(&mut self, delivery: &Delivery) -> bool {
+        if delivery.is_letter {
+            return true;
+        }
         if !self.dead_letters.queue.has_room(delivery.body.len()) {
             self.blocked_event_bytes = Some(delivery.body.len());
             return false;
@@ -114,9 +161,14 @@ impl<J: Journal> Worker<J> {
     }
 
     /// Dead-letters a failed event and, in strict order, the queued events of the same document.
-    fn dead_letter(&mut self, lane: usize, delivery: &Delivery, failure: &Failure) {
-        let attempts = self.lanes.failures(lane).0 + 1;
+    fn dead_letter(
+        &mut self,
+        (lane, attempts): (usize, u32),
+        delivery: &Delivery,
+        failure: &Failure,
+    ) {
         let queue = &mut self.dead_letters.queue;
+        let is_repeated = queue.is_automatic(delivery.sequence);
         if delivery.is_letter {
             queue.record_rejected(delivery.sequence, attempts, failure);
         } else {
@@ -126,11 +178,17 @@ impl<J: Journal> Worker<J> {
                 queued.iter().for_each(|waiting| queue.dead_letter(waiting, 0, None));
             }
         }
-        let (org, sink, sequence) = (&self.sink.org_id, &self.sink.sink_id, delivery.sequence);
-        let (app, document) = (&delivery.app, &delivery.document);
-        tracing::warn!(
-            %org, %sink, sequence, %app, %document, attempts, %failure,
-            "event moved to the dead-letter queue; redrive or discard it"
-        );
+        match self.lanes.set_aside(lane, delivery) {
+            true => self.evidence.inherit(lane),
+            false => self.evidence.clear(lane, delivery.sequence),
+        }
+        if !is_repeated {
+            let (org, sink, sequence) = (&self.sink.org_id, &self.sink.sink_id, delivery.sequence);
+            let (app, document) = (&delivery.app, &delivery.document);
+            tracing::warn!(
+                %org, %sink, sequence, %app, %document, attempts, %failure,
+                "event moved to the dead-letter queue; it is retried until it is accepted or discarded"
+            );
+        }
     }
 }

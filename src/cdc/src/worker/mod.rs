@@ -8,7 +8,11 @@
 //!                    dead letters ──────┘                  └── delivered ──► progress ──► committer
 //! ```
 
+mod checks;
+mod evidence;
 pub(super) mod failures;
+mod lookahead;
+mod probes;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,6 +31,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::checks::Checks;
+use self::evidence::{Evidence, Start};
+use self::probes::Probes;
 use super::attempt_log::{self, AttemptLog};
 use super::circuit_breaker::CircuitBreaker;
 use super::committer::Pending;
@@ -37,6 +44,7 @@ use super::journal::Journal;
 use super::lanes::Lanes;
 use super::metrics::SinkMetrics;
 use super::progress::Progress;
+use super::render::Renderer;
 use super::retry::RetryPolicy;
 use super::sinks::{Delivery, DeliveryLimits, Destination, Failure, Receipt};
 
@@ -46,7 +54,7 @@ const SUBMIT_INTERVAL: Duration = Duration::from_millis(20);
 /// Grace period for in-flight attempts when the worker stops. The next worker retries any attempts that don't
 /// finish in time.
 pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_millis(1000);
-/// Interval between lag measurements.
+/// Interval between lag measurements, and between looks at the dead letters' retry schedule.
 const LAG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Everything that a worker needs to deliver to one sink.
@@ -57,6 +65,8 @@ pub(crate) struct WorkerContext<J> {
     pub(crate) sink: Sink,
     /// Where the sink's events are sent.
     pub(crate) destination: Arc<dyn Destination>,
+    /// Encodes the sink's events.
+    pub(crate) renderer: Arc<Renderer>,
     /// The committed cursor from which the worker resumes.
     pub(crate) cursor: Cursor,
     /// The sink's dead letters when the worker started.
@@ -76,38 +86,36 @@ pub(crate) struct WorkerContext<J> {
 /// A completed delivery attempt.
 struct Attempt {
     lane: usize,
+    start: Start,
     batch: Vec<Delivery>,
     result: Result<Receipt, Failure>,
     duration: Duration,
 }
 
-/// Delivers until `stop` is canceled, then drains in-flight attempts for up to [`DRAIN_TIMEOUT`]. Returns the
+/// Delivers until `stop` is canceled or the destination loses data, then drains in-flight attempts for up to [`DRAIN_TIMEOUT`]. Returns the
 /// final cursor, for the next worker in this process. The same progress is submitted to the committer.
 pub(crate) async fn run<J: Journal>(
     mut context: WorkerContext<J>,
     stop: CancellationToken,
 ) -> Cursor {
     let (sender, mut batches) = mpsc::channel(feed::BATCHES_AHEAD);
-    let source = Source {
-        org_id: context.sink.org_id.clone(),
-        filter: context.sink.filter.clone(),
-        unwrap_value: context.sink.unwrap_value,
-    };
     let contents = context.contents.take();
     let mut worker = Worker::new(context);
     let after = worker.progress.acknowledged();
-    let journal = Arc::clone(&worker.journal);
+    let (journal, source) = (Arc::clone(&worker.journal), Arc::clone(&worker.source));
     let reading = tokio::spawn(feed::run(journal, source, contents, after, sender));
     worker.work(&mut batches, &stop).await;
     drop(batches);
     reading.abort();
     worker.drain().await;
+    stop.run_until_cancelled(worker.request_repair()).await;
     worker.cursor()
 }
 
 struct Worker<J> {
     journal: Arc<J>,
     sink: Sink,
+    source: Arc<Source>,
     destination: Arc<dyn Destination>,
     limits: DeliveryLimits,
     commits: Arc<Pending>,
@@ -126,8 +134,14 @@ struct Worker<J> {
     breaker: CircuitBreaker,
     progress: Progress,
     dead_letters: DeadLetterSync<J>,
-    /// The time of the last successful delivery.
-    last_delivered_at: Option<Instant>,
+    evidence: Evidence,
+    probes: Probes,
+    checks: Checks,
+    /// The number of failed attempts since the last success.
+    failed_attempts: u64,
+    /// Whether the cluster stores checkpoints.
+    supports_repairs: bool,
+    submitted_checkpoint: Option<String>,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
     parked: FuturesUnordered<BoxFuture<'static, usize>>,
     /// When to submit progress next; `None` if there is nothing to submit.
@@ -138,14 +152,22 @@ struct Worker<J> {
 impl<J: Journal> Worker<J> {
     fn new(context: WorkerContext<J>) -> Self {
         let limits = context.destination.limits();
+        let source = Arc::new(Source { sink: context.sink.clone(), renderer: context.renderer });
         Self {
             progress: Progress::resume(&context.cursor),
             dead_letters: DeadLetterSync::new(
                 Arc::clone(&context.journal),
-                context.sink.clone(),
+                Arc::clone(&source),
+                context.policy,
                 context.dead_letters,
             ),
-            last_delivered_at: None,
+            source,
+            evidence: Evidence::default(),
+            probes: Probes::default(),
+            checks: Checks::default(),
+            failed_attempts: 0,
+            supports_repairs: context.journal.supports_repairs(),
+            submitted_checkpoint: context.cursor.checkpoint,
             journal: context.journal,
             sink: context.sink,
             destination: context.destination,
@@ -175,7 +197,8 @@ impl<J: Journal> Worker<J> {
         // in between.
         self.dead_letters.mark_stale();
         let mut seen = changes.borrow().letters;
-        loop {
+        self.start_check();
+        while self.checks.loss.is_none() {
             self.take();
             self.start();
             let half_opens_at = self.breaker.half_opens_at(Instant::now());
@@ -184,6 +207,10 @@ impl<J: Journal> Worker<J> {
                 () = stop.cancelled() => return,
                 Some(attempt) = self.attempts.next() => self.finish(attempt),
                 Some(lane) = self.parked.next() => self.lanes.wake(lane),
+                () = until(self.probes.next_at) => self.probe(),
+                Some(probe) = self.probes.ahead.next() => self.finish_probe_ahead(probe),
+                () = until(self.checks.next_at) => self.start_check(),
+                Some(result) = self.checks.running.next() => self.finish_check(result),
                 Some(task) = self.dead_letters.next() => self.run_task(task),
                 Some(newest) = dead_letters_changed(&mut changes, seen) => {
                     seen = newest;
@@ -200,13 +227,16 @@ impl<J: Journal> Worker<J> {
                 },
                 () = until(self.submit_at) => self.submit(),
                 () = until(half_opens_at) => {}
-                _ = lag.tick() => self.measure(),
+                _ = lag.tick() => self.tick(),
             }
         }
     }
 
     /// Waits a limited time for in-flight attempts, then submits the final progress.
     async fn drain(&mut self) {
+        // These could hold the connection that an attempt is waiting for.
+        self.checks.running.clear();
+        self.probes.ahead.clear();
         let deadline = Instant::now() + DRAIN_TIMEOUT;
         while let Ok(Some(attempt)) = tokio::time::timeout_at(deadline, self.attempts.next()).await
         {
@@ -272,16 +302,16 @@ impl<J: Journal> Worker<J> {
                 batch.iter().for_each(|delivery| self.progress.acknowledge(delivery.sequence));
                 self.schedule_submit();
             }
-            let destination = Arc::clone(&self.destination);
+            let (destination, start) = (Arc::clone(&self.destination), self.evidence.start());
             self.attempts.push(Box::pin(async move {
                 let result = destination.deliver(&batch).await;
-                Attempt { lane, batch, result, duration: now.elapsed() }
+                Attempt { lane, start, batch, result, duration: now.elapsed() }
             }));
         }
     }
 
     fn finish(&mut self, attempt: Attempt) {
-        let Attempt { lane, batch, result, duration } = attempt;
+        let Attempt { lane, start, batch, result, duration } = attempt;
         self.attempt_log.record_attempt(attempt_log::attempt(&batch, &result, duration));
         self.metrics.in_flight.sub(count(batch.len()));
         #[cfg(feature = "mutants")]
@@ -295,7 +325,10 @@ impl<J: Journal> Worker<J> {
                 self.metrics.delivered.inc_by(batch.len() as u64);
                 self.metrics.duplicates.inc_by(receipt.duplicates);
                 self.breaker.record_response(Instant::now());
-                self.last_delivered_at = Some(Instant::now());
+                self.evidence.record_success(start);
+                self.evidence.clear(lane, batch.last().map_or(0, |last| last.sequence));
+                self.failed_attempts = 0;
+                self.release_held();
                 self.attempt_log.record_recovery();
                 let (latency, now_ms) = (self.metrics.latency.local(), unix_ms());
                 for delivery in &batch {
@@ -313,7 +346,7 @@ impl<J: Journal> Worker<J> {
             Err(failure) => {
                 self.metrics.attempt(Some(failure.class));
                 self.metrics.retries.inc();
-                self.fail(lane, batch, &failure);
+                self.fail((lane, start), batch, &failure);
             }
         }
     }
@@ -346,25 +379,47 @@ impl<J: Journal> Worker<J> {
         self.submitted_at = Some(Instant::now());
         let (acknowledged, ahead) = self.progress.snapshot();
         self.metrics.cursor.set(i64::try_from(acknowledged).unwrap_or(i64::MAX));
+        self.submitted_checkpoint = self.checkpoint();
         self.commits.submit(CursorAdvance {
             org_id: self.sink.org_id.clone(),
             sink_id: self.sink.sink_id.clone(),
             acknowledged,
             ahead,
             round: self.round,
+            checkpoint: self.submitted_checkpoint.clone(),
         });
+    }
+
+    fn checkpoint(&self) -> Option<String> {
+        self.destination.checkpoint().filter(|_| self.supports_repairs)
     }
 
     fn cursor(&self) -> Cursor {
         let (acknowledged, ahead) = self.progress.snapshot();
-        Cursor { acknowledged, ahead, round: self.round, ..Cursor::default() }
+        Cursor {
+            acknowledged,
+            ahead,
+            round: self.round,
+            checkpoint: self.checkpoint(),
+            ..Cursor::default()
+        }
+    }
+
+    fn tick(&mut self) {
+        if self.evidence.presume_bad(self.policy.overlap_wait) {
+            self.release_held();
+        }
+        self.dead_letters.queue.retry_due(unix_ms());
+        self.measure();
     }
 
     fn measure(&self) {
         match self.journal.extent(&self.sink.org_id) {
             Ok(extent) => {
                 let lag = extent.last.saturating_sub(self.progress.acknowledged());
-                if lag == 0 && self.lanes.is_empty() && !self.dead_letters.queue.is_draining() {
+                let is_idle =
+                    lag == 0 && self.lanes.is_empty() && !self.dead_letters.queue.is_draining();
+                if is_idle && !self.checks.is_failing() {
                     self.attempt_log.record_recovery();
                 }
                 self.metrics.lag_events.set(i64::try_from(lag).unwrap_or(i64::MAX));

@@ -1,0 +1,145 @@
+//! Turns journaled events into one sink's deliveries, according to its payload, unwrapping and redaction.
+
+use std::borrow::Cow;
+
+use peat_gateway_mesh::value_wrapper;
+use peat_gateway_state::ids::OrgId;
+use peat_gateway_state::query::JournaledEvent;
+use peat_gateway_state::record::{EventKind, JournalEvent, Payload, Sink};
+
+use super::encoder::{self, State};
+use super::redaction::Redactor;
+use super::sinks::credentials::SinkCredentials;
+use super::sinks::{Delivery, Invalid};
+use super::{unwrap, versions};
+
+/// Renders events for one sink. The result depends only on the event and the sink's settings.
+pub(crate) struct Renderer {
+    org: OrgId,
+    payload: Payload,
+    unwrap_value: Option<bool>,
+    redactor: Option<Redactor>,
+}
+
+impl Renderer {
+    /// Builds a sink's renderer. Fails if its redaction settings are invalid.
+    pub(crate) fn new(sink: &Sink, credentials: &SinkCredentials) -> Result<Self, Invalid> {
+        let redactor = sink.redaction.as_ref();
+        let redactor = redactor
+            .map(|fields| Redactor::new(fields, credentials.hash_key.as_ref()))
+            .transpose()?;
+        Ok(Self {
+            org: sink.org_id.clone(),
+            payload: sink.payload.unwrap_or_default(),
+            // Fields inside the wrapper's text would escape redaction.
+            unwrap_value: if redactor.is_some() { Some(true) } else { sink.unwrap_value },
+            redactor,
+        })
+    }
+
+    /// Whether a journaled event was recorded without the images that this sink needs.
+    pub(crate) fn lacks_images(&self, event: &JournalEvent) -> bool {
+        event.images.is_none() && (self.payload == Payload::State || self.redactor.is_some())
+    }
+
+    /// Returns an event with its patches and versions unwrapped and redacted.
+    pub(crate) fn prepare(&self, stored: &JournaledEvent) -> JournaledEvent {
+        self.prepared(stored).into_owned()
+    }
+
+    /// Encodes an event for delivery.
+    pub(crate) fn delivery(&self, stored: &JournaledEvent, is_letter: bool) -> Delivery {
+        let event = &stored.event;
+        let body = match self.payload {
+            Payload::Patches => encoder::encode(&self.org, &self.prepared(stored)),
+            Payload::State => {
+                let state = State {
+                    before: self.before(event).map(|content| self.redacted(content)),
+                    after: self.after(event).map(|content| self.redacted(content)),
+                    versions: self.versions(event),
+                };
+                encoder::encode_state(&self.org, stored, &state)
+            }
+        };
+        Delivery {
+            sequence: stored.sequence,
+            event_id: event.event_id,
+            app: event.app_id.clone(),
+            document: event.document.clone(),
+            observed_at: event.observed_at,
+            body,
+            is_letter,
+            kind: event.kind.word(),
+            unjournalled: None,
+        }
+    }
+
+    fn prepared<'e>(&self, stored: &'e JournaledEvent) -> Cow<'e, JournaledEvent> {
+        let mut prepared = unwrap::for_sink(self.unwrap_value, stored);
+        let Some(redactor) = &self.redactor else { return prepared };
+        let event = &mut prepared.to_mut().event;
+        event.images = None;
+        if let Some(after) = self.after(&stored.event) {
+            event.patches = match event.kind {
+                EventKind::Change => redactor.patches(&event.patches, &after),
+                EventKind::Snapshot | EventKind::Tombstone => redactor.document(&after),
+            };
+        }
+        if let Some(provenance) = &mut event.provenance {
+            provenance.versions = self.versions(&stored.event);
+        }
+        prepared
+    }
+
+    /// Returns the unredacted document after an event, or `None` if the event deleted it.
+    fn after<'e>(&self, event: &'e JournalEvent) -> Option<Cow<'e, [u8]>> {
+        let is_wrapped = match &event.images {
+            Some(images) => images.is_after_wrapped,
+            // A snapshot from before cluster version 8 doesn't say whether it is wrapped.
+            None => event.wrapping.is_some() || self.redactor.is_some(),
+        };
+        (event.kind != EventKind::Tombstone)
+            .then(|| self.unwrapped(Cow::Borrowed(stored_after(event)), is_wrapped))
+    }
+
+    /// Returns the unredacted document before an event, or `None` if there was none.
+    fn before(&self, event: &JournalEvent) -> Option<Cow<'static, [u8]>> {
+        let images = event.images.as_ref()?;
+        let before = images.before.as_ref()?.apply(stored_after(event))?;
+        Some(self.unwrapped(Cow::Owned(before), images.is_before_wrapped))
+    }
+
+    fn versions(&self, event: &JournalEvent) -> Option<String> {
+        let summary = event.provenance.as_ref()?.versions.as_ref()?;
+        let unwrapped = (self.unwrap_value == Some(true)).then(|| versions::unwrapped(summary));
+        let summary = unwrapped.flatten().unwrap_or_else(|| summary.clone());
+        Some(match &self.redactor {
+            Some(redactor) => redactor.versions(&summary),
+            None => summary,
+        })
+    }
+
+    fn unwrapped<'c>(&self, content: Cow<'c, [u8]>, is_wrapped: bool) -> Cow<'c, [u8]> {
+        let unwraps = is_wrapped && self.unwrap_value == Some(true);
+        match unwraps.then(|| value_wrapper::unwrap_content(&content)).flatten() {
+            Some(inner) => Cow::Owned(inner.into_bytes()),
+            None => content,
+        }
+    }
+
+    fn redacted<'c>(&self, content: Cow<'c, [u8]>) -> Cow<'c, [u8]> {
+        match &self.redactor {
+            Some(redactor) => Cow::Owned(redactor.document(&content)),
+            None => content,
+        }
+    }
+}
+
+/// Returns the document after an event as the journal stores it; empty for a tombstone.
+fn stored_after(event: &JournalEvent) -> &[u8] {
+    match (event.kind, &event.images) {
+        (EventKind::Snapshot, _) => &event.patches,
+        (EventKind::Change, Some(images)) => &images.after,
+        (EventKind::Change, None) | (EventKind::Tombstone, _) => &[],
+    }
+}

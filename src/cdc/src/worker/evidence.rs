@@ -1,0 +1,158 @@
+//! Tells a bad event from an outage. (ADR 0032)
+//!
+//! A status code can't: a proxy returns 404 for every request during a deployment. An event is to blame only if the
+//! destination accepted another event after this one first failed, and then kept failing this one.
+//!
+//! ```text
+//!   outage      a ✗   b ✗   a ✗   b ✗   a ✓   b ✓
+//!   bad event   a ✗   b ✓   a ✗   a ✗   a ✗           three strikes
+//! ```
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Number of failures that must follow the evidence. One could be chance, while a deployment is half done.
+const STRIKES_MAX: u32 = 3;
+
+/// What was known when an attempt started.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Start {
+    /// The attempt's number, from 1.
+    number: u64,
+    /// The highest number of an attempt that had succeeded.
+    newest_success: u64,
+    /// How many attempts had succeeded.
+    successes: u64,
+}
+
+/// The first failed attempt that included an event.
+#[derive(Clone, Copy, Debug)]
+struct FirstFailure {
+    start: Start,
+    /// The number of the newest attempt that had started when the failure arrived.
+    newest_attempt: u64,
+    at: Instant,
+    /// The highest sequence in the attempt.
+    through: u64,
+}
+
+/// The record of a lane whose first event is failing.
+#[derive(Clone, Copy, Debug)]
+struct Suspect {
+    first: FirstFailure,
+    failures: u32,
+    strikes: u32,
+    /// Whether failures count as strikes although no later attempt has succeeded.
+    is_presumed_bad: bool,
+}
+
+/// The outcomes of one sink's attempts, by lane.
+#[derive(Default)]
+pub(super) struct Evidence {
+    now: Start,
+    suspects: HashMap<usize, Suspect>,
+    /// Each lane's rejected batch that is still being split. Its failure was the first one for all of its events.
+    batches: HashMap<usize, FirstFailure>,
+}
+
+impl Evidence {
+    /// Numbers a new attempt.
+    pub(super) fn start(&mut self) -> Start {
+        self.now.number += 1;
+        self.now
+    }
+
+    /// Records that the destination accepted an attempt.
+    pub(super) fn record_success(&mut self, start: Start) {
+        self.now.newest_success = self.now.newest_success.max(start.number);
+        self.now.successes += 1;
+    }
+
+    /// Records that a batch was rejected and will be split. `through` is its highest sequence.
+    pub(super) fn record_split(&mut self, lane: usize, start: Start, through: u64) {
+        let first = self.first_failure(lane, start, through);
+        self.batches.insert(lane, first);
+    }
+
+    /// Records a failure of a lane's first events, and returns their number of consecutive failures.
+    pub(super) fn record_failure(&mut self, lane: usize, start: Start, through: u64) -> u32 {
+        let first = self.first_failure(lane, start, through);
+        let new = Suspect { first, failures: 0, strikes: 0, is_presumed_bad: false };
+        let suspect = self.suspects.entry(lane).or_insert(new);
+        suspect.failures = suspect.failures.saturating_add(1);
+        if suspect.is_presumed_bad || start.newest_success > suspect.first.newest_attempt {
+            suspect.strikes = suspect.strikes.saturating_add(1);
+        }
+        suspect.failures
+    }
+
+    fn first_failure(&self, lane: usize, start: Start, through: u64) -> FirstFailure {
+        let batch = self.batches.get(&lane).filter(|batch| through <= batch.through);
+        let newest_attempt = self.now.number;
+        batch.copied().unwrap_or_else(|| FirstFailure {
+            start,
+            newest_attempt,
+            at: Instant::now(),
+            through,
+        })
+    }
+
+    /// Whether another failure of a lane's first event would be a strike.
+    pub(super) fn implicates(&self, lane: usize) -> bool {
+        self.suspects.get(&lane).is_some_and(|suspect| {
+            suspect.is_presumed_bad || self.now.newest_success > suspect.first.newest_attempt
+        })
+    }
+
+    /// Whether a lane's first event fails while others succeed.
+    pub(super) fn is_bad(&self, lane: usize) -> bool {
+        self.suspects.get(&lane).is_some_and(|suspect| suspect.strikes >= STRIKES_MAX)
+    }
+
+    /// Presumes the failing events to be bad if each has failed for `wait`, and overlapped a successful attempt.
+    /// Returns whether anything changed.
+    ///
+    /// After a burst, there may be no later event to try. An outage looks the same only if it began during the burst's
+    /// last requests, because any later event would fail without overlapping a success.
+    pub(super) fn presume_bad(&mut self, wait: Duration) -> bool {
+        let successes = self.now.successes;
+        let qualifies = |suspect: &Suspect| {
+            successes > suspect.first.start.successes && suspect.first.at.elapsed() >= wait
+        };
+        if !self.suspects.values().all(qualifies) {
+            return false;
+        }
+        let mut has_changed = false;
+        for suspect in self.suspects.values_mut() {
+            has_changed |= !std::mem::replace(&mut suspect.is_presumed_bad, true);
+        }
+        has_changed
+    }
+
+    /// Moves a lane's record along with its document.
+    pub(super) fn transfer(&mut self, from: usize, to: usize) {
+        if let Some(suspect) = self.suspects.remove(&from) {
+            self.suspects.insert(to, suspect);
+        }
+    }
+
+    /// Passes a dead letter's strikes on to the next event of its document, which is in the same lane.
+    pub(super) fn inherit(&mut self, lane: usize) {
+        self.suspects.entry(lane).and_modify(|suspect| suspect.failures = 0);
+    }
+
+    /// Forgets a lane's failures, because its events up to sequence `through` are settled.
+    pub(super) fn clear(&mut self, lane: usize, through: u64) {
+        self.suspects.remove(&lane);
+        if self.batches.get(&lane).is_some_and(|batch| through >= batch.through) {
+            self.batches.remove(&lane);
+        }
+    }
+
+    /// Whether any lane's first event is failing.
+    pub(super) fn has_suspects(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+}
