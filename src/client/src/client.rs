@@ -62,8 +62,9 @@ impl Client {
     /// Sends a request to the first node that responds.
     ///
     /// The request is retried with exponential backoff if no node is reachable, if the response has a `Retry-After` of
-    /// at most 5 s, or if the outcome of a write is unknown. All attempts use one `Idempotency-Key`, so a write is
-    /// applied at most once. A write under `/cluster` is not retried after an unknown outcome.
+    /// at most 5 s, or if the outcome of a write is unknown. All attempts use one `Idempotency-Key`, so the gateway
+    /// replays the result of a write that it has already applied. A write under `/cluster` and a sink's test event
+    /// are not sent again after an unknown outcome.
     ///
     /// # Errors
     /// See [`Error`]. If any attempt may have been applied and none got a definite result, the error is one for which
@@ -163,7 +164,12 @@ impl Client {
             let request = self.prepare(base, parts).map_err(permanent)?.timeout(REQUEST_TIMEOUT);
             match request.send().await {
                 Ok(response) if response.status().is_success() => {
-                    return read(base, response).await.map_err(permanent);
+                    match read(base, response).await {
+                        Err(Error::Unexpected { url, reason }) if parts.is_write() => {
+                            *unknown = Some(Error::Lost { url, reason });
+                        }
+                        content => return content.map_err(permanent),
+                    }
                 }
                 Ok(response) => {
                     let retry_after = retry_after(&response);
@@ -184,6 +190,9 @@ impl Client {
                     let (url, reason) = (base.to_string(), root_cause(&error));
                     *unknown = Some(Error::Lost { url, reason });
                 }
+            }
+            if unknown.is_some() && !parts.is_deduplicated() {
+                break;
             }
         }
         Err(PassError { error: self.unreachable(reason), retry_after: Some(Duration::ZERO) })

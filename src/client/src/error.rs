@@ -16,7 +16,7 @@ pub enum Error {
         /// The error from the last URL that was tried.
         reason: String,
     },
-    /// The connection was lost after a write was sent, so the write may have been applied.
+    /// The connection was lost after a write was sent, or its response was incomplete, so the write may have been applied.
     #[error("the connection to {url} was lost; the outcome is unknown: {reason}")]
     Lost {
         /// The URL that the write was sent to.
@@ -57,9 +57,10 @@ impl Error {
     pub fn is_outcome_unknown(&self) -> bool {
         match self {
             Self::Lost { .. } => true,
-            // A proxy returns 502 or 504 if it has forwarded the request and got no response.
+            // An internal error (500) can occur after the commit. A proxy returns 502 or 504 if it has forwarded the
+            // request and got no response.
             Self::Problem { status, code, .. } => {
-                code == "unknown_outcome" || matches!(status, 502 | 504)
+                code == "unknown_outcome" || matches!(status, 500 | 502 | 504)
             }
             _ => false,
         }

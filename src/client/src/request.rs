@@ -114,9 +114,11 @@ impl Parts {
     }
 
     /// Whether the gateway recognizes a retry by its idempotency key. Membership changes and leadership transfers are
-    /// not deduplicated, so an operator must check the cluster's status after an unknown outcome.
+    /// not deduplicated, so an operator must check the cluster's status after an unknown outcome. Neither is a
+    /// sink's test event, because it stores nothing.
     pub(crate) fn is_deduplicated(&self) -> bool {
-        self.segments.first().is_none_or(|first| first != "cluster")
+        let segments: Vec<&str> = self.segments.iter().map(String::as_str).collect();
+        !matches!(segments[..], ["cluster", ..] | ["orgs", _, "sinks", .., "test"])
     }
 
     pub(crate) fn url(&self, base: &Url) -> Result<Url, Error> {

@@ -150,7 +150,7 @@ pub(crate) async fn read_error(base: &Url, response: reqwest::Response) -> Error
     let json = match read(base, response).await {
         Ok(content) => content.json,
         // A proxy's error page isn't JSON, but its status still shows whether a write may have been applied.
-        Err(_) if matches!(status.as_u16(), 502 | 504) => Value::Null,
+        Err(_) if matches!(status.as_u16(), 500 | 502 | 504) => Value::Null,
         Err(error) => return error,
     };
     let text = |field: &str| json.get(field).and_then(Value::as_str).map(str::to_owned);

@@ -11,6 +11,8 @@ use crate::{Client, Error, Request, requests};
 
 /// A script entry that closes the connection after reading the request.
 const HANG_UP: &str = "";
+/// A script entry whose body is shorter than its declared length.
+const CUT_OFF: &str = "200 OK\n\n{\"enabled\": ";
 const APPLIED: &str = "200 OK\n\n{\"enabled\": true}";
 const UNAVAILABLE: &str = "503 Unavailable\nretry-after: 0\n\n{\"code\": \"unavailable\"}";
 const UNKNOWN: &str = "504 Timeout\n\n{\"code\": \"unknown_outcome\"}";
@@ -57,7 +59,8 @@ async fn serve(
         connection.read_exact(&mut vec![0; length.unwrap_or(0)]).await?;
         requests.lock().expect("no panic").push(head);
         if let Some((head, body)) = response.split_once("\n\n") {
-            let (head, length) = (head.replace('\n', "\r\n"), body.len());
+            let head = head.replace('\n', "\r\n");
+            let length = body.len() + usize::from(*response == CUT_OFF);
             let text = format!(
                 "HTTP/1.1 {head}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
             );
@@ -113,6 +116,35 @@ async fn a_later_failure_does_not_hide_an_unknown_outcome() {
         let error = client(&[&server.url], 1).call(write()).await.unwrap_err();
         assert!(error.is_outcome_unknown(), "{script:?}: {error}");
         assert_eq!(server.requests().len(), 2);
+    }
+}
+
+#[tokio::test]
+async fn a_write_has_an_unknown_outcome_after_an_internal_error_or_an_incomplete_response() {
+    let scripts: [&[&str]; 4] = [
+        &["500 Internal\n\n{\"code\": \"internal\"}"],
+        &["500 Internal\n\n<html>"],
+        &[CUT_OFF],
+        &["200 OK\n\n{"],
+    ];
+    for script in scripts {
+        let server = Server::start(script).await;
+        let error = client(&[&server.url], 0).call(write()).await.unwrap_err();
+        assert!(error.is_outcome_unknown(), "{script:?}: {error}");
+    }
+    let server = Server::start(&[CUT_OFF, APPLIED]).await;
+    assert!(client(&[&server.url], 1).call(write()).await.unwrap().enabled);
+}
+
+#[tokio::test]
+async fn a_test_event_is_not_sent_again_to_any_node_after_an_unknown_outcome() {
+    let scripts: [&[&str]; 3] = [&[HANG_UP, APPLIED], &[UNKNOWN, APPLIED], &[CUT_OFF, APPLIED]];
+    for script in scripts {
+        let server = Server::start(script).await;
+        let client = client(&[&server.url, &server.url], 3);
+        let error = client.send(requests::test_sink("acme", "1")).await.unwrap_err();
+        assert!(error.is_outcome_unknown(), "{script:?}: {error}");
+        assert_eq!(server.requests().len(), 1, "{script:?}");
     }
 }
 
