@@ -47,6 +47,10 @@ pub(super) const BACKGROUND: &str = "x-peat-background";
 /// callers with permission to read it.
 pub(super) const PUBLIC: &[&str] = &["/livez", "/readyz", "/health", "/metrics"];
 
+/// Routes that return the same data in every cluster. They need no authentication, because the validators that
+/// resolve a schema's references send no token.
+const SCHEMAS: &[&str] = &["/schemas", "/schemas/{name}"];
+
 /// Routes for devices, which have no account. The service verifies the device's key or certificate,
 /// and counts every rejection for the audit log.
 pub(super) const DEVICES: &[&str] = &[
@@ -96,7 +100,7 @@ pub(super) async fn authenticate(
                 identified => Ok(identified.unwrap_or(Caller::Anonymous)),
             }
         }
-        Some(route) if PUBLIC.contains(&route) => Ok(Caller::Anonymous),
+        Some(route) if PUBLIC.contains(&route) || SCHEMAS.contains(&route) => Ok(Caller::Anonymous),
         Some(_) if !origin.private && !api.allow_plain_http => Err(insecure_transport()),
         Some(route) if is_public(route) => Ok(Caller::Anonymous),
         Some(route) => identify(api, route, request, origin).await,
@@ -105,7 +109,7 @@ pub(super) async fn authenticate(
 
 /// Whether a route accepts requests without authentication by this module.
 pub(super) fn is_public(route: &str) -> bool {
-    PUBLIC.contains(&route) || DEVICES.contains(&route) || SIGN_IN.contains(&route)
+    [PUBLIC, SCHEMAS, DEVICES, SIGN_IN].iter().any(|routes| routes.contains(&route))
 }
 
 fn insecure_transport() -> Error {

@@ -58,6 +58,7 @@ mod request;
 mod request_context;
 mod response;
 mod rules;
+mod schemas;
 mod scope;
 mod security_headers;
 mod sinks;
@@ -228,6 +229,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(token_exchange::routes())
         .merge(documents::routes())
         .merge(sinks::routes())
+        .merge(schemas::routes())
         .merge(jobs::routes())
         .merge(journal::routes())
         .merge(audit::routes())

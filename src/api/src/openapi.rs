@@ -59,6 +59,7 @@ const PATH_PARAMETERS: &[(&str, &str)] = &[
     ("idp_id", "The identity provider ID"),
     ("provider", "The identity provider: ORG:ID, or ID for a platform provider"),
     ("sink_id", "The sink ID"),
+    ("name", "The schema's file name, such as `state-event.json`"),
     ("sequence", "The event's sequence number in the organization's journal"),
     ("number", "The entry's position in its audit chain"),
     ("job_id", "The job ID, such as `acme.8412`"),

@@ -208,6 +208,9 @@ operations! {
     seek_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/seek" body SeekBody => SinkView;
     get_sink_status(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/status" => SinkStatus;
     test_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/test" => AttemptView;
+    verify_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/verify" body VerifySinkBody => JobView;
+    list_schemas(): GET "/schemas" => Vec<SchemaLink>;
+    get_schema(name): GET "/schemas/{name}" => Value;
 
     list_tokens(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/tokens" => Vec<TokenView>;
     create_token(org_id): POST "/orgs/{org_id}/tokens" body TokenBody => TokenView;

@@ -172,6 +172,8 @@ fn create_sink(sink_type: SinkType, start: Start) -> Request<SinkView> {
         order: None,
         attempts_max: None,
         unwrap_value: None,
+        payload: None,
+        redact: None,
     };
     requests::create_sink(ORG, &body)
 }

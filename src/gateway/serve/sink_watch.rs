@@ -16,8 +16,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// A destination that has been failing for this long (five minutes) is reported in `/health`.
 const FAILING_NOTICE_MS: u64 = 300_000;
 
-/// A sink, its cursor, and the head of its organization's journal.
-type SinkSample = (Sink, Cursor, u64);
+/// A sink, its cursor, the head of its organization's journal, and whether the sink has warnings.
+type SinkSample = (Sink, Cursor, u64, bool);
 
 /// Keeps metrics and notices up to date for as long as it is polled.
 pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) {
@@ -40,7 +40,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
         "Dead letters of a sink: rejected events, and the events that they block",
         &["org", "sink"],
     );
-    let labels = |(sink, cursor, _): &SinkSample| {
+    let labels = |(sink, cursor, ..): &SinkSample| {
         [sink.org_id.as_str(), sink.sink_id.as_str(), SinkState::of(sink, cursor).as_str()]
             .map(str::to_owned)
     };
@@ -55,7 +55,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
                     behind.remove_label_values(&gone[..2]).ok();
                     letters.remove_label_values(&gone[..2]).ok();
                 }
-                for seen @ (_, cursor, head) in &sinks {
+                for seen @ (_, cursor, head, _) in &sinks {
                     let labels = labels(seen);
                     states.with_label_values(&labels).set(1);
                     behind.with_label_values(&labels[..2]).set(cursor.lag(*head).cast_signed());
@@ -63,8 +63,9 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
                         .with_label_values(&labels[..2])
                         .set(cursor.letters.unwrap_or_default().letters.cast_signed());
                 }
-                let states =
-                    sinks.iter().map(|(sink, cursor, _)| (SinkState::of(sink, cursor), cursor));
+                let states = sinks
+                    .iter()
+                    .map(|(sink, cursor, _, warns)| (SinkState::of(sink, cursor), cursor, *warns));
                 notices.set("sinks", problem(states, unix_ms()));
             }
             Ok(Err(error)) => tracing::warn!(%error, "failed to read sink states"),
@@ -79,18 +80,19 @@ fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {
     let seen = |sink: Sink| {
         let cursor = query::cursor(view, &sink.org_id, &sink.sink_id)?.unwrap_or_default();
         let head = query::journal_bounds(view, &sink.org_id)?.last;
-        Ok((sink, cursor, head))
+        let warnings = query::sink_history(view, &sink.org_id, &sink.sink_id)?.warnings;
+        Ok((sink, cursor, head, warnings.is_some()))
     };
     query::all_sinks(view)?.into_iter().map(seen).collect()
 }
 
 /// Summarizes how many sinks need an operator; `None` if none do.
 fn problem<'c>(
-    sinks: impl Iterator<Item = (SinkState, &'c Cursor)>,
+    sinks: impl Iterator<Item = (SinkState, &'c Cursor, bool)>,
     now_ms: u64,
 ) -> Option<String> {
     let mut counts = std::collections::BTreeMap::<&str, usize>::new();
-    for (state, cursor) in sinks {
+    for (state, cursor, has_warnings) in sinks {
         let fails_for_long = cursor
             .trouble
             .as_ref()
@@ -102,6 +104,7 @@ fn problem<'c>(
             SinkState::Waiting | SinkState::Refusing if cursor.letters.is_some() => {
                 "with dead letters"
             }
+            SinkState::Running | SinkState::Waiting if has_warnings => "with warnings",
             _ => continue,
         };
         *counts.entry(what).or_default() += 1;
@@ -123,7 +126,8 @@ mod tests {
         let cursor = Cursor { trouble: Some(trouble), ..Cursor::default() };
         let at = |now_ms| {
             problem(
-                [(SinkState::Waiting, &cursor), (SinkState::Paused, &cursor)].into_iter(),
+                [(SinkState::Waiting, &cursor, false), (SinkState::Paused, &cursor, false)]
+                    .into_iter(),
                 now_ms,
             )
         };
@@ -131,5 +135,12 @@ mod tests {
         assert!(
             at(FAILING_NOTICE_MS + 1).unwrap().starts_with("1 failing (disabled after five days)")
         );
+    }
+
+    #[test]
+    fn warnings_are_reported_unless_the_sink_is_paused() {
+        let cursor = Cursor::default();
+        let sinks = [SinkState::Running, SinkState::Paused].map(|state| (state, &cursor, true));
+        assert!(problem(sinks.into_iter(), 0).unwrap().starts_with("1 with warnings;"));
     }
 }

@@ -64,7 +64,7 @@ pub struct Credentials {
     /// The user's password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// The authentication token for a NATS server.
+    /// The authentication token for a NATS server, or the password of Redis sentinels if it isn't the primary's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
     /// The contents of a NATS `.creds` file.

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_api_types::{Credentials, Filter, SinkBody, SinkPatch, SinkType, SinkView};
+use peat_gateway_api_types::{
+    Credentials, Filter, RedactedFields, SinkBody, SinkPatch, SinkType, SinkView,
+};
 use peat_gateway_cdc::sinks::SinkType as CdcSinkType;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_control::Error;
 use peat_gateway_control::sinks::{NewSink, SinkChanges};
 use peat_gateway_state::ids::AppId;
-use peat_gateway_state::record::{DeliveryOrder, EventKind, Sink, SinkFilter, SinkKind};
+use peat_gateway_state::record::{
+    DeliveryOrder, EventKind, Payload, Redaction, Sink, SinkFilter, SinkKind,
+};
 
 fn sink_filter(filter: Filter) -> Result<SinkFilter, Error> {
     let parse = |(index, text): (usize, &String)| {
@@ -47,6 +51,7 @@ pub(crate) fn sink_credentials(credentials: Credentials) -> SinkCredentials {
         ca: secret(credentials.ca),
         client_certificate: secret(credentials.client_certificate),
         client_key: secret(credentials.client_key),
+        hash_key: secret(credentials.hash_key),
     }
 }
 
@@ -66,6 +71,8 @@ pub(crate) fn new_sink(body: SinkBody) -> Result<NewSink, Error> {
         attempts_max: body.attempts_max,
         name: body.name,
         unwrap_value: body.unwrap_value,
+        payload: body.payload.map(Payload::from),
+        redaction: body.redact.map(Redaction::from),
     })
 }
 
@@ -80,6 +87,8 @@ pub(crate) fn sink_changes(patch: SinkPatch) -> Result<SinkChanges, Error> {
         attempts_max: patch.attempts_max,
         name: patch.name,
         unwrap_value: patch.unwrap_value,
+        payload: patch.payload.map(Payload::from),
+        redaction: patch.redact.map(Redaction::from),
     })
 }
 
@@ -93,6 +102,8 @@ pub(crate) fn sink_view(sink: Sink) -> SinkView {
         filter: sink.filter.into(),
         order: sink.order.unwrap_or_default().into(),
         unwrap_value: sink.unwrap_value == Some(true),
+        payload: sink.payload.unwrap_or_default().into(),
+        redact: sink.redaction.map(RedactedFields::from),
         enabled: sink.enabled,
         name: sink.name,
         created_at: sink.created_at,

@@ -1,7 +1,9 @@
-//! Delivery to a sink: status, attempts, test events and seeks.
+//! Delivery to a sink: status, attempts, test events, seeks and verification.
 
 use axum::extract::State;
-use peat_gateway_api_types::{AttemptView, CursorView, SeekBody, SinkBody, SinkStatus, SinkView};
+use peat_gateway_api_types::{
+    AttemptView, CursorView, JobView, SeekBody, SinkBody, SinkStatus, SinkView, VerifySinkBody,
+};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -19,6 +21,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(test_sink))
         .routes(routes!(test_new_sink))
         .routes(routes!(seek_sink))
+        .routes(routes!(verify_sink))
 }
 
 /// Returns a sink's position in the journal, and its lag.
@@ -131,4 +134,24 @@ async fn seek_sink(
     let reply = api.service.sinks.seek(&call, (&org, &sink), expected_revision, seek).await?;
     let revision = reply.value.revision;
     Ok(ApiResponse::of(reply, sink_view).tagged(revision))
+}
+
+/// Starts a job that compares a sink's destination with the gateway, document by document, and optionally
+/// repairs it. Webhook and file sinks can't be verified.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/sinks/{sink_id}/verify",
+    tag = "sinks",
+    request_body = VerifySinkBody,
+    responses((status = 201, body = JobView))
+)]
+async fn verify_sink(
+    State(api): State<Api>,
+    Ids((org, sink)): Ids<(String, String)>,
+    request: WriteRequest<Body<VerifySinkBody>>,
+) -> HandlerResult<JobView> {
+    let Body(VerifySinkBody { repair }) = request.body;
+    let reply = api.service.jobs.verify_sink(&request.call, (&org, &sink), repair).await?;
+    let location = format!("/jobs/{}", reply.value.job_id);
+    Ok(ApiResponse::of(reply, |job| job).created(&location))
 }

@@ -89,10 +89,10 @@ impl SinkCredentials {
         )
     }
 
-    /// Whether a server that received the credentials could use them elsewhere. A signing secret is
-    /// never sent.
+    /// Whether a server that received the credentials could use them elsewhere. A signing secret or a
+    /// hash key is never sent.
     pub fn has_transmitted_secrets(&self) -> bool {
-        self.fields().any(|(field, _)| !["signing_secret", "ca"].contains(&field))
+        self.fields().any(|(field, _)| !["signing_secret", "ca", "hash_key"].contains(&field))
     }
 
     /// Whether the credentials include certificates, which builds before cluster version 6 can't read.
@@ -133,6 +133,7 @@ impl SinkCredentials {
             ca,
             client_certificate,
             client_key,
+            hash_key,
         } = self;
         let single = [
             ("bearer_token", bearer_token),
@@ -143,6 +144,7 @@ impl SinkCredentials {
             ("ca", ca),
             ("client_certificate", client_certificate),
             ("client_key", client_key),
+            ("hash_key", hash_key),
         ];
         single
             .into_iter()

@@ -45,7 +45,8 @@ fn rust_type(schema: &Value) -> String {
 
 fn response_type(responses: &Value) -> String {
     let content = ["200", "201", "202"].iter().find_map(|status| responses[status].get("content"));
-    match content.map(|content| content.get("application/json")) {
+    let media_types = ["application/json", "application/schema+json"];
+    match content.map(|content| media_types.iter().find_map(|name| content.get(name))) {
         None => "()".to_owned(),
         Some(None) => "Stream".to_owned(),
         Some(Some(json)) if responses.get("204").is_some() => {

@@ -17,7 +17,8 @@ use peat_gateway_state::{Command, keys, query};
 
 use super::readable_chain;
 use crate::access::{Operation, Resource, authorize};
-use crate::sinks::encryption::{checked_type, complete};
+use crate::sinks::encryption::{check_basic_auth, checked_type, complete};
+use crate::sinks::payload::needs_state;
 use crate::store::Store;
 use crate::{Call, Error, Reply, Snapshot, org_id, seal_domain};
 
@@ -81,6 +82,15 @@ impl AuditForwarding {
             let detail = "a Postgres sink can only store documents; forward to a file, webhook, NATS, Kafka or Redis";
             return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type", detail));
         }
+        if needs_state(&sink_type) {
+            let detail = "the envelope 'debezium' can only carry documents; omit it";
+            return Err(Error::field(code::INVALID_SINK_TYPE, "/sink_type/Kafka/envelope", detail));
+        }
+        if credentials.as_ref().is_some_and(|given| given.hash_key.is_some()) {
+            let detail = "hash_key applies only to sinks; audit entries are forwarded unredacted";
+            return Err(Error::field("invalid_credentials", "/credentials/hash_key", detail));
+        }
+        check_basic_auth(self.store.cluster_version(), &sink_type, credentials.as_ref())?;
         settings.sink_type = sink_type.stored();
         let (previous, mut binding) = self.decrypt_credentials(owner.as_ref(), None).await?;
         let (credentials, generated) = complete(credentials, previous.signing_secrets, &sink_type)?;

@@ -3,10 +3,11 @@
 //! A job's ID consists of its owner and the log index at which it started: `acme.8412`, `cluster.77`.
 
 pub(crate) mod runner;
+mod verify_sink;
 
 use std::cmp::Reverse;
 
-use peat_gateway_api_types::JobState;
+use peat_gateway_api_types::{ComparisonView, JobState};
 pub use peat_gateway_api_types::{JobKind, JobView};
 use peat_gateway_state::audit::{CLUSTER_CHAIN, chain_name};
 use peat_gateway_state::command::{CancelJob, StartJob};
@@ -22,7 +23,7 @@ use super::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id};
 /// Returns the operation required to view this kind of job, and the one required to start or cancel it.
 fn operations(kind: JobKind, owner: Option<&str>) -> (Operation, Operation) {
     match kind {
-        JobKind::Redrive => (Operation::ReadSink, Operation::UpdateSink),
+        JobKind::Redrive | JobKind::VerifySink => (Operation::ReadSink, Operation::UpdateSink),
         JobKind::Rewrap => (Operation::ReadKeys, Operation::RotateKeys),
         JobKind::Verify if owner.is_some() => (Operation::ReadAudit, Operation::ReadAudit),
         JobKind::Verify => (Operation::ReadClusterAudit, Operation::ReadClusterAudit),
@@ -79,7 +80,22 @@ impl Jobs {
                 let detail = "start a redrive at a sink's dead-letters/redrive, and a re-wrap at /cluster/keys/rewrap";
                 return Err(Error::field("invalid_job", "/kind", detail));
             }
+            (JobKind::VerifySink, _) => {
+                let detail =
+                    "start the verification of a sink at /orgs/{org_id}/sinks/{sink_id}/verify";
+                return Err(Error::field("invalid_job", "/kind", detail));
+            }
         };
+        self.propose(call, owner, command).await
+    }
+
+    /// Proposes a job, and returns it as it is once this node has applied the command.
+    async fn propose(
+        &self,
+        call: &Call,
+        owner: Option<&str>,
+        command: StartJob,
+    ) -> Result<Reply<JobView>, Error> {
         let index = self.store.propose(call, Command::StartJob(command)).await?.index;
         let id = job_id(owner.unwrap_or(CLUSTER_CHAIN), index);
         pick(visible(call, self.store.read_since(index).await?, owner).await?, &id)
@@ -137,6 +153,12 @@ async fn visible(
     org.iter().try_for_each(|org| existing_organization(&snapshot, org))?;
     let mut jobs = snapshot.read_long(move |reader| all_of(reader, org.as_ref())).await?;
     jobs.value.retain(|job| call.caller.may(operations(job.kind, owner).0, resource(owner)));
+    for comparison in jobs.value.iter_mut().filter_map(|job| job.comparison.as_mut()) {
+        comparison.differences.retain(|difference| {
+            let formation = Resource::Formation(owner.unwrap_or_default(), &difference.app_id);
+            call.caller.may(Operation::ReadDocument, formation)
+        });
+    }
     Ok(jobs)
 }
 
@@ -163,6 +185,7 @@ fn view(progress: JobProgress, job: Job) -> JobView {
         JobTask::Redrive { sink_id, .. } => (JobKind::Redrive, Some(sink_id.to_string())),
         JobTask::Verify(_) => (JobKind::Verify, None),
         JobTask::Backup => (JobKind::Backup, None),
+        JobTask::VerifySink { sink_id, .. } => (JobKind::VerifySink, Some(sink_id.to_string())),
     };
     let state = match progress.state {
         record::JobState::Running => JobState::Running,
@@ -184,6 +207,7 @@ fn view(progress: JobProgress, job: Job) -> JobView {
         finished_at: job.finished_at,
         message: progress.message,
         cancellable: state == JobState::Running && kind != JobKind::Backup,
+        comparison: progress.comparison.map(ComparisonView::from),
     }
 }
 
@@ -208,5 +232,6 @@ fn rewrap_view(rewrap: KeyRewrap) -> JobView {
         finished_at: rewrap.finished_at,
         message: rewrap.failure,
         cancellable: false,
+        comparison: None,
     }
 }

@@ -40,6 +40,8 @@ impl Jobs {
                 }
                 JobTask::Verify(head) => work.read(move |view| verify(view, &job, head)).await?,
                 JobTask::Backup => self.back_up(&job).await?,
+                // Delivery runs these jobs, because it has the destinations.
+                JobTask::VerifySink { .. } => continue,
             };
             if progress != before {
                 work.propose(Command::ReportJob(ReportJob {

@@ -1,11 +1,12 @@
 //! Validates a sink's settings and encrypts its credentials before a proposal.
 
+use peat_gateway_cdc::redaction::generate_hash_key;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{
     Invalid, NodeSettings, SinkType, generate_signing_secret, validate_credentials,
 };
 use peat_gateway_keys::SecretKind;
-use peat_gateway_state::command::DELIVERY_FROM;
+use peat_gateway_state::command::{DELIVERY_FROM, IMAGES_FROM};
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::query;
@@ -14,6 +15,11 @@ use peat_gateway_state::record::{SealedSecret, Sink, SinkKind};
 use super::{Sinks, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, binding, org_id, seal_domain};
+
+/// Minimum size of a hash key, in bytes. A shorter key could be guessed from one known value and its hash.
+const HASH_KEY_BYTES_MIN: usize = 16;
+/// The first cluster version in which webhooks send a user and password.
+const BASIC_AUTH_FROM: u16 = 8;
 
 impl Sinks {
     /// Returns the names of a sink's credentials and, if known, when they were set (Unix ms).
@@ -51,13 +57,15 @@ impl Sinks {
         Ok(Some(StoredSink { sink, sealed, seal_domain: seal_domain(&snapshot)? }))
     }
 
-    /// Encrypts the credentials that result from an update. Returns `None` if they are unchanged.
+    /// Encrypts the credentials that result from an update. Returns `None` if they are unchanged. `hashes` is whether
+    /// the sink needs a hash key.
     pub(super) async fn new_credentials(
         &self,
         call: &Call,
         stored: &StoredSink,
         kind: Option<&SinkType>,
         given: Option<SinkCredentials>,
+        hashes: bool,
     ) -> Result<(Option<SealedSecret>, Option<SecretText>), Error> {
         let old = self.decrypt(stored).await?;
         let before = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
@@ -74,15 +82,21 @@ impl Sinks {
                     "the update changes the sink's server or how it connects: provide its credentials again",
                 ));
             }
-            if old.is_none() {
+            let mut kept = old.unwrap_or_default();
+            let hash_key = kept.hash_key.take();
+            if kept == SinkCredentials::default() {
                 // The new settings may need credentials.
                 complete(None, Vec::new(), kind)?;
             }
-            return Ok((None, None));
+            if !hashes || hash_key.is_some() {
+                return Ok((None, None));
+            }
+            kept.hash_key = Some(generate_hash_key());
+            return Ok((Some(self.encrypt_next(call, stored, &kept).await?), None));
         };
+        check_basic_auth(self.store.cluster_version(), kind, Some(&given))?;
         let had_some = old.is_some();
-        let old_secrets = old.map(|old| old.signing_secrets).unwrap_or_default();
-        let (credentials, generated) = complete(Some(given), old_secrets, kind)?;
+        let (credentials, generated) = complete_with_hash_key(Some(given), old, kind, hashes)?;
         let Some(credentials) = credentials else {
             if had_some {
                 // A command can replace an encrypted row, but can't delete it.
@@ -94,10 +108,19 @@ impl Sinks {
             }
             return Ok((None, None));
         };
+        Ok((Some(self.encrypt_next(call, stored, &credentials).await?), generated))
+    }
+
+    /// Encrypts the credentials that replace a sink's stored ones.
+    async fn encrypt_next(
+        &self,
+        call: &Call,
+        stored: &StoredSink,
+        credentials: &SinkCredentials,
+    ) -> Result<SealedSecret, Error> {
         let version = stored.sealed.as_ref().map_or(0, |sealed| sealed.record_version) + 1;
         let Sink { org_id, sink_id, .. } = &stored.sink;
-        let sealed = self.encrypt(call, org_id, sink_id, version, &credentials).await?;
-        Ok((Some(sealed), generated))
+        self.encrypt(call, org_id, sink_id, version, credentials).await
     }
 
     /// Encrypts credentials for one version of a sink's record.
@@ -116,6 +139,12 @@ impl Sinks {
         if credentials.has_certificates() && version < Some(DELIVERY_FROM) {
             let detail = format!(
                 "sink certificates require cluster version {DELIVERY_FROM}: finish the upgrade"
+            );
+            return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
+        }
+        if credentials.hash_key.is_some() && version < Some(IMAGES_FROM) {
+            let detail = format!(
+                "hashed fields and hash_key require cluster version {IMAGES_FROM}: finish the upgrade"
             );
             return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
         }
@@ -169,11 +198,7 @@ pub(crate) fn checked_type(
     given: &SinkKind,
     credentials: &mut Option<SinkCredentials>,
 ) -> Result<SinkType, Error> {
-    // Only webhooks are blocked from private addresses. A broker can redirect clients to any other server,
-    // and files fill the node's disk.
-    if given.name() != "Webhook" {
-        authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))?;
-    }
+    authorize_destination(call, org, given)?;
     let reject = |invalid| {
         invalid_field(code::INVALID_SINK_TYPE, &format!("/sink_type/{}", given.name()), invalid)
     };
@@ -181,6 +206,16 @@ pub(crate) fn checked_type(
     settings.kind_mut().normalize(credentials);
     settings.check(node).map_err(reject)?;
     Ok(settings)
+}
+
+/// Authorizes sending data to this kind of destination, beyond the permission to create or update a sink.
+pub(super) fn authorize_destination(call: &Call, org: &str, kind: &SinkKind) -> Result<(), Error> {
+    // Only webhooks are blocked from private addresses. A broker can redirect clients to any other server,
+    // and files fill the node's disk.
+    if kind.name() == "Webhook" {
+        return Ok(());
+    }
+    authorize(&call.caller, Operation::ReachInside, Resource::Organization(org))
 }
 
 /// A stored sink with its encrypted credentials.
@@ -217,6 +252,54 @@ pub(crate) fn complete(
     ))
 }
 
-fn invalid_field(code: &'static str, object: &str, Invalid { field, why }: Invalid) -> Error {
+/// Like [`complete`], and adds the given hash key, or else the previous one. If there is neither and the sink `hashes`
+/// fields, a key is generated.
+pub(super) fn complete_with_hash_key(
+    given: Option<SinkCredentials>,
+    old: Option<SinkCredentials>,
+    settings: &SinkType,
+    hashes: bool,
+) -> Result<(Option<SinkCredentials>, Option<SecretText>), Error> {
+    let old = old.unwrap_or_default();
+    let (mut credentials, generated) = complete(given, old.signing_secrets, settings)?;
+    match credentials.as_ref().and_then(|credentials| credentials.hash_key.as_ref()) {
+        Some(key) if key.expose().len() < HASH_KEY_BYTES_MIN => {
+            let detail = format!("hash_key must be at least {HASH_KEY_BYTES_MIN} bytes long");
+            return Err(Error::field("invalid_credentials", "/credentials/hash_key", detail));
+        }
+        Some(_) => {}
+        None => {
+            if let Some(key) = old.hash_key.or_else(|| hashes.then(generate_hash_key)) {
+                credentials.get_or_insert_default().hash_key = Some(key);
+            }
+        }
+    }
+    Ok((credentials, generated))
+}
+
+/// Rejects Basic authentication for a webhook while the cluster may have nodes that would silently omit it.
+pub(crate) fn check_basic_auth(
+    cluster_version: u16,
+    settings: &SinkType,
+    credentials: Option<&SinkCredentials>,
+) -> Result<(), Error> {
+    let has_login =
+        credentials.is_some_and(|given| given.user.is_some() || given.password.is_some());
+    if has_login && matches!(settings, SinkType::Webhook(_)) && cluster_version < BASIC_AUTH_FROM {
+        let detail = format!(
+            "a webhook's user and password require cluster version {BASIC_AUTH_FROM}: finish the upgrade, or set \
+             Authorization in the credentials' headers"
+        );
+        return Err(Error::new(Kind::Conflict, code::VERSION_NOT_ENABLED, detail));
+    }
+    Ok(())
+}
+
+/// Converts a validation error for a field of the request's `object`.
+pub(super) fn invalid_field(
+    code: &'static str,
+    object: &str,
+    Invalid { field, why }: Invalid,
+) -> Error {
     Error::field(code, format!("{object}/{field}").trim_end_matches('/'), why)
 }

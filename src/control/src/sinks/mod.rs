@@ -3,8 +3,10 @@
 pub mod dead_letters;
 pub(super) mod encryption;
 mod filter;
+pub(super) mod payload;
 pub mod status;
 mod test_delivery;
+mod update;
 
 use std::sync::Arc;
 
@@ -12,18 +14,19 @@ use peat_gateway_api_types::invisible_chars::is_invisible;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
 use peat_gateway_keys::Keyring;
-use peat_gateway_state::command::{
-    CreateSink, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget, UpdateSink,
-};
+use peat_gateway_state::command::{CreateSink, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
-use peat_gateway_state::record::{DeliveryOrder, Sink, SinkFilter, SinkKind, SinkStart};
+use peat_gateway_state::record::{
+    DeliveryOrder, Payload, Redaction, Sink, SinkFilter, SinkKind, SinkStart,
+};
 use peat_gateway_state::{Command, Outcome, query};
 
 use crate::access::{Operation, Resource, authorize};
 use crate::audit::accesses::AccessLog;
 use crate::store::Store;
 use crate::{Call, Error, Page, Reply, Snapshot, org_id, unexpected};
-use encryption::{checked_type, complete};
+use encryption::{check_basic_auth, checked_type, complete_with_hash_key};
+use payload::PayloadSettings;
 
 #[doc(hidden)]
 pub use crate::compat::names::sinks::*;
@@ -48,6 +51,10 @@ pub struct NewSink {
     /// Whether events contain the JSON inside peat-node's wrapper. `None` means yes, if the cluster version
     /// supports it.
     pub unwrap_value: Option<bool>,
+    /// How events describe their documents. `None` means patches.
+    pub payload: Option<Payload>,
+    /// The fields to drop or hash.
+    pub redaction: Option<Redaction>,
 }
 
 /// Changes to a sink. A field that is `None` keeps its value.
@@ -59,7 +66,7 @@ pub struct SinkChanges {
     pub sink_type: Option<SinkKind>,
     /// The filter for subsequent events.
     pub filter: Option<SinkFilter>,
-    /// Replaces all credentials, except that an omitted signing secret is kept.
+    /// Replaces all credentials, except that an omitted signing secret or hash key is kept.
     pub credentials: Option<SinkCredentials>,
     /// Whether a rejected event blocks later events for the same document.
     pub order: Option<DeliveryOrder>,
@@ -69,6 +76,10 @@ pub struct SinkChanges {
     pub name: Option<String>,
     /// Whether events contain the JSON inside peat-node's wrapper.
     pub unwrap_value: Option<bool>,
+    /// How subsequent events describe their documents.
+    pub payload: Option<Payload>,
+    /// Replaces the redacted fields. Empty lists end redaction.
+    pub redaction: Option<Redaction>,
 }
 
 /// The position from which a sink resumes after a seek.
@@ -112,8 +123,8 @@ impl Sinks {
     /// response. A retry with the same idempotency key returns it again.
     ///
     /// # Errors
-    /// `invalid_sink_type`, `invalid_filter`, `invalid_credentials`, `organization_not_found`,
-    /// `quota_exceeded`, `key_provider_unavailable`.
+    /// `invalid_sink_type`, `invalid_filter`, `invalid_payload`, `invalid_redaction`, `invalid_credentials`,
+    /// `organization_not_found`, `quota_exceeded`, `key_provider_unavailable`.
     pub async fn create(
         &self,
         call: &Call,
@@ -122,12 +133,9 @@ impl Sinks {
     ) -> Result<Reply<WrittenSink>, Error> {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org_id = org_id(org)?;
-        let settings =
-            checked_type(&self.sink_settings, call, org, &new.sink_type, &mut new.credentials)?;
-        self.check_filter(call, &org_id, None, &new.filter).await?;
-        let (credentials, generated) = complete(new.credentials, Vec::new(), &settings)?;
+        let (settings, generated) = self.prepare(call, &org_id, &mut new).await?;
         let sink_id = SinkId::from_trusted(ulid::Ulid::generate().to_string());
-        let sealed = match &credentials {
+        let sealed = match &new.credentials {
             Some(credentials) => Some(self.encrypt(call, &org_id, &sink_id, 1, credentials).await?),
             None => None,
         };
@@ -145,6 +153,9 @@ impl Sinks {
                 true => new.unwrap_value.or(Some(true)),
                 false => new.unwrap_value.filter(|unwraps| *unwraps),
             },
+            // The defaults are omitted, so that stating them doesn't require a newer cluster version.
+            payload: new.payload.filter(|payload| *payload != Payload::Patches),
+            redaction: new.redaction.filter(|fields| !fields.is_empty()),
         });
         let Reply { value: sink, index } = sink(self.store.propose(call, command).await?)?;
         let signing_secret = match generated {
@@ -153,6 +164,28 @@ impl Sinks {
             generated => generated,
         };
         Ok(Reply { value: WrittenSink { sink, signing_secret }, index })
+    }
+
+    /// Validates a new sink and completes its credentials. Returns its normalized settings, and the signing secret
+    /// if one was generated.
+    async fn prepare(
+        &self,
+        call: &Call,
+        org: &OrgId,
+        new: &mut NewSink,
+    ) -> Result<(SinkType, Option<SecretText>), Error> {
+        let node = &self.sink_settings;
+        let settings =
+            checked_type(node, call, org.as_str(), &new.sink_type, &mut new.credentials)?;
+        self.check_filter(call, org, None, &new.filter).await?;
+        check_basic_auth(self.store.cluster_version(), &settings, new.credentials.as_ref())?;
+        let payload = PayloadSettings::of_new(new);
+        payload.check(&settings)?;
+        let hashes = payload.hashes();
+        let (credentials, generated) =
+            complete_with_hash_key(new.credentials.take(), None, &settings, hashes)?;
+        new.credentials = credentials;
+        Ok((settings, generated))
     }
 
     /// Lists an organization's sinks, ordered by ID, starting after `after`.
@@ -181,61 +214,6 @@ impl Sinks {
         let snapshot = self.store.read(call).await?;
         let value = existing_sink(&snapshot, &org, &sink)?;
         Ok(Reply { value, index: snapshot.index() })
-    }
-
-    /// Updates, pauses or resumes a sink.
-    ///
-    /// # Errors
-    /// `not_found`, `precondition_failed`, `invalid_sink_type`, `invalid_filter`,
-    /// `invalid_credentials`; `record_version_conflict` if another request changed the credentials
-    /// concurrently; `credentials_required` if the sink moves to another server.
-    pub async fn update(
-        &self,
-        call: &Call,
-        org: &str,
-        sink_text: &str,
-        expected_revision: Option<u64>,
-        mut changes: SinkChanges,
-    ) -> Result<Reply<WrittenSink>, Error> {
-        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
-        let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
-        let settings = changes
-            .sink_type
-            .map(|given| {
-                checked_type(&self.sink_settings, call, org, &given, &mut changes.credentials)
-            })
-            .transpose()?;
-        let mut command = UpdateSink {
-            org_id: org_id.clone(),
-            sink_id: sink_id.clone(),
-            expected_revision,
-            enabled: changes.enabled,
-            sink_type: settings.as_ref().map(SinkType::stored),
-            filter: changes.filter,
-            credentials: None,
-            order: changes.order,
-            attempts_max: changes.attempts_max,
-            name: checked_name(changes.name)?,
-            unwrap_value: changes.unwrap_value,
-        };
-        let mut generated = None;
-        if let Some(filter) = &command.filter {
-            self.check_filter(call, &org_id, Some(&sink_id), filter).await?;
-        }
-        if command.sink_type.is_some() || changes.credentials.is_some() {
-            // If the sink no longer exists, `apply` rejects the request or, for a retry, returns the earlier
-            // result.
-            let stored = self.read_stored(call, &org_id, &sink_id).await?;
-            if let Some(stored) = stored {
-                let (sealed, secret) = self
-                    .new_credentials(call, &stored, settings.as_ref(), changes.credentials)
-                    .await?;
-                (command.credentials, generated) = (sealed, secret);
-            }
-        }
-        let Reply { value: sink, index } =
-            sink(self.store.propose(call, Command::UpdateSink(command)).await?)?;
-        Ok(Reply { value: WrittenSink { sink, signing_secret: generated }, index })
     }
 
     /// Sets a sink's cursor.
@@ -294,7 +272,8 @@ fn checked_name(given: Option<String>) -> Result<Option<String>, Error> {
     Ok(Some(name.to_owned()))
 }
 
-fn sink_id(text: &str) -> Result<SinkId, Error> {
+/// Parses a sink's ID. A malformed ID is reported as not found.
+pub(crate) fn sink_id(text: &str) -> Result<SinkId, Error> {
     SinkId::parse(text).map_err(|_| Error::not_found("sink", text))
 }
 

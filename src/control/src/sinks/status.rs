@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use peat_gateway_api_types::{self as api_types, SinkState};
+use peat_gateway_api_types::{self as api_types, RepairView, SinkState};
 use peat_gateway_cdc::attempt_log::FAILING_MS_MAX;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::record::{Attempt, Cursor, DeadLetterState, HaltCause, Sink};
@@ -12,6 +12,9 @@ use serde::Serialize;
 use super::{Sinks, existing_sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, org_id};
+
+const DEAD_LETTER_ADVICE: &str = "fix the destination; dead letters are retried automatically, at least once \
+                                  an hour, or you can redrive them now or discard them";
 
 /// A sink's delivery progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +60,10 @@ pub struct SinkStatus {
     pub refused_letters: u64,
     /// The number of documents that have dead letters.
     pub documents_waiting: u64,
+    /// Problems with the destination that put data at risk, but don't stop delivery.
+    pub warnings: Vec<String>,
+    /// The latest repairs of the destination, newest first.
+    pub repairs: Vec<RepairView>,
 }
 
 impl From<SinkStatus> for api_types::SinkStatus {
@@ -76,6 +83,8 @@ impl From<SinkStatus> for api_types::SinkStatus {
             dead_letters: status.dead_letters,
             refused_letters: status.refused_letters,
             documents_waiting: status.documents_waiting,
+            warnings: status.warnings,
+            repairs: status.repairs,
         }
     }
 }
@@ -150,10 +159,9 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
         letters.iter().map(|letter| (&letter.app_id, &letter.document)).collect();
     let failure = cursor.trouble.as_ref();
     let waiting = failure.filter(|_| state == SinkState::Waiting);
+    let history = query::sink_history(reader, org_id, sink_id)?;
     let since = match state {
-        SinkState::Running => {
-            query::sink_history(reader, org_id, sink_id)?.recovered_at.or(Some(sink.created_at))
-        }
+        SinkState::Running => history.recovered_at.or(Some(sink.created_at)),
         SinkState::Refusing => letters.iter().map(|letter| letter.set_aside_at).min(),
         SinkState::Waiting => failure.map(|failure| failure.since),
         SinkState::Paused | SinkState::Suspended | SinkState::Off => {
@@ -161,8 +169,7 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
         }
     };
     let oldest = query::observed_after(reader, org_id, cursor.acknowledged)?;
-    let redrive_advice =
-        last_rejection.map(|_| "fix the destination and redrive the dead letters, or discard them");
+    let redrive_advice = last_rejection.map(|_| DEAD_LETTER_ADVICE);
     Ok(SinkStatus {
         sink_id: sink_id.to_string(),
         state,
@@ -179,6 +186,8 @@ fn status(reader: &dyn Reader, sink: &Sink) -> Result<SinkStatus, ReadError> {
         dead_letters: letters.len() as u64,
         refused_letters: rejected.count() as u64,
         documents_waiting: documents.len() as u64,
+        warnings: history.warnings.unwrap_or_default(),
+        repairs: history.repairs.into_iter().flatten().rev().map(RepairView::from).collect(),
     })
 }
 

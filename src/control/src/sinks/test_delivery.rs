@@ -4,13 +4,12 @@ use std::time::Instant;
 
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{Failure, OpenContext, SinkType};
-use peat_gateway_cdc::{attempt_log, test_event};
+use peat_gateway_cdc::{attempt_log, test_event_with};
 use peat_gateway_state::audit::destination;
 use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
-use peat_gateway_state::record::{Attempt, AuditAction, SinkFilter};
+use peat_gateway_state::record::{Attempt, AuditAction, Payload, SinkFilter};
 
-use super::encryption::{checked_type, complete};
 use super::{NewSink, Sinks, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, existing_organization, org_id};
@@ -31,13 +30,15 @@ impl Sinks {
         let stored = stored.ok_or_else(|| Error::not_found("sink", sink))?;
         let settings = SinkType::read(&stored.sink.sink_type).map_err(Error::internal)?;
         let credentials = self.decrypt(&stored).await?;
-        self.send_test(call, (&org, sink), &settings, credentials, &stored.sink.filter).await
+        let events = (&stored.sink.filter, stored.sink.payload.unwrap_or_default());
+        self.send_test(call, (&org, sink), &settings, credentials, events).await
     }
 
     /// Validates a sink as if creating it and sends it a test event, without storing it.
     ///
     /// # Errors
-    /// `not_found`, `invalid_sink_type`, `invalid_filter`, `invalid_credentials`.
+    /// `not_found`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`, `invalid_redaction`,
+    /// `invalid_credentials`.
     pub async fn test_new(
         &self,
         call: &Call,
@@ -46,16 +47,9 @@ impl Sinks {
     ) -> Result<Reply<Attempt>, Error> {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
-        let settings = checked_type(
-            &self.sink_settings,
-            call,
-            org.as_str(),
-            &new.sink_type,
-            &mut new.credentials,
-        )?;
-        self.check_filter(call, &org, None, &new.filter).await?;
-        let (credentials, _) = complete(new.credentials, Vec::new(), &settings)?;
-        self.send_test(call, (&org, "new"), &settings, credentials, &new.filter).await
+        let (settings, _) = self.prepare(call, &org, &mut new).await?;
+        let events = (&new.filter, new.payload.unwrap_or_default());
+        self.send_test(call, (&org, "new"), &settings, new.credentials, events).await
     }
 
     async fn send_test(
@@ -64,7 +58,7 @@ impl Sinks {
         (org, sink): (&OrgId, &str),
         settings: &SinkType,
         credentials: Option<SinkCredentials>,
-        filter: &SinkFilter,
+        (filter, payload): (&SinkFilter, Payload),
     ) -> Result<Reply<Attempt>, Error> {
         let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
         existing_organization(&snapshot, org)?;
@@ -88,12 +82,12 @@ impl Sinks {
             .unwrap_or_else(|| AppId::from_trusted("test"));
         let index = snapshot.index();
         drop(snapshot);
-        let (events, began) = ([test_event(org, app)], Instant::now());
-        let opened = settings.open(&OpenContext::standalone(
-            org,
-            &credentials.unwrap_or_default(),
-            &self.sink_settings,
-        ));
+        let (events, began) = ([test_event_with(org, app, payload)], Instant::now());
+        let credentials = credentials.unwrap_or_default();
+        let opened = settings.open(&OpenContext {
+            payload,
+            ..OpenContext::standalone(org, &credentials, &self.sink_settings)
+        });
         let result = match opened {
             Ok(destination) => destination.deliver(&events).await,
             Err(invalid) => Err(Failure::down(invalid.why)),

@@ -1,7 +1,7 @@
 use std::sync::atomic::Ordering;
 
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
-use peat_gateway_state::record::{EnrollmentPolicy, SinkFilter, SinkKind, SinkStart};
+use peat_gateway_state::record::{EnrollmentPolicy, Redaction, SinkFilter, SinkKind, SinkStart};
 
 use super::super::formations::NewFormation;
 use super::super::sinks::{NewSink, SinkChanges};
@@ -91,6 +91,23 @@ async fn new_credentials_replace_the_old_but_keep_the_signing_secret() {
 }
 
 #[tokio::test]
+async fn a_hash_key_is_generated_when_hashing_starts_and_outlives_other_credentials() {
+    let (service, cluster) = service().await;
+    let made = service.sinks.create(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
+    let id = made.unwrap().value.sink.sink_id.as_str().to_owned();
+    assert_eq!(stored(&cluster, &id).await.0.hash_key, None);
+    let redaction = Some(Redaction { drop: Vec::new(), hash: vec!["email".to_owned()] });
+    let changes = SinkChanges { redaction, ..SinkChanges::default() };
+    service.sinks.update(&call(), "acme", &id, None, changes).await.unwrap();
+    let (first, _) = stored(&cluster, &id).await;
+    assert!(first.hash_key.is_some());
+    assert_eq!(first.bearer_token, bearer("one").bearer_token);
+    let changes = SinkChanges { credentials: Some(bearer("two")), ..SinkChanges::default() };
+    service.sinks.update(&call(), "acme", &id, None, changes).await.unwrap();
+    assert_eq!(stored(&cluster, &id).await.0.hash_key, first.hash_key);
+}
+
+#[tokio::test]
 async fn a_sink_that_moves_to_another_server_needs_its_credentials_again() {
     let (service, _) = service().await;
     let made = service.sinks.create(&call(), "acme", webhook(URL, Some(bearer("one")))).await;
@@ -143,7 +160,7 @@ async fn invalid_credentials_are_rejected_with_a_field_pointer() {
     let file = SinkKind::File { name: "a".to_owned() };
     let short = r#"{"signing_secrets":["whsec_c2hvcnQ="]}"#;
     let cases = [
-        (&web, r#"{"user":"u","password":"p"}"#, "/credentials/user"),
+        (&web, r#"{"user":"u:v","password":"p"}"#, "/credentials/user"),
         (&web, r#"{"token":"t"}"#, "/credentials/token"),
         (&web, short, "/credentials/signing_secret"),
         (&web, r#"{"signing_secrets":["c2hvcnQ="]}"#, "/credentials/signing_secret"),

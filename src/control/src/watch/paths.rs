@@ -87,7 +87,7 @@ fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
         Space::SinkCredentials => (Owner::Sink, &[("~/credentials", ReadSink), KEYS]),
         Space::Cursor => (Owner::Sink, &[("~/cursor", ReadSink), STATUS]),
         Space::Letter => (Owner::Sink, &[("~/dead-letters*", ReadSink), STATUS]),
-        Space::SinkHistory => (Owner::Sink, &[("~/attempts", ReadSink)]),
+        Space::SinkHistory => (Owner::Sink, &[("~/attempts", ReadSink), STATUS]),
         Space::AdmissionRule => (Owner::Organization, &[("~/policy-rules*", ReadRule)]),
         Space::Provider => (Owner::Organization, &[("~/idps*", ReadProvider)]),
         Space::RoleBinding => (Owner::Organization, &[("/access/bindings*", ReadAccess)]),

@@ -116,6 +116,8 @@ impl EditableRecord for Sink {
             ("order", self.order.unwrap_or_default() != old.order.unwrap_or_default()),
             ("attempts_max", self.attempts_max != old.attempts_max),
             ("unwrap_value", self.unwrap_value != old.unwrap_value),
+            ("payload", self.payload.unwrap_or_default() != old.payload.unwrap_or_default()),
+            ("redact", self.redaction != old.redaction),
             ("enabled", self.enabled != old.enabled),
             ("credentials", self.credentials_set_at != old.credentials_set_at),
         ]

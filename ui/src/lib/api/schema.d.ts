@@ -2038,6 +2038,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/orgs/{org_id}/sinks/{sink_id}/verify": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Starts a job that compares a sink's destination with the gateway, document by document, and optionally
+         *     repairs it. Webhook and file sinks can't be verified.
+         */
+        post: operations["verify_sink"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/orgs/{org_id}/tokens": {
         parameters: {
             query?: never;
@@ -2137,6 +2157,40 @@ export interface paths {
         };
         /** Reports whether this node is ready to serve requests. While it returns 503, route requests to other nodes. */
         get: operations["readyz"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the JSON Schemas of the events that sinks deliver. */
+        get: operations["list_schemas"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/schemas/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns a JSON Schema. */
+        get: operations["get_schema"];
         put?: never;
         post?: never;
         delete?: never;
@@ -2605,7 +2659,7 @@ export interface components {
         /** @description An audit action supported by this build. */
         AuditActionView: {
             /** @description The action's name, as in an audit entry's `action`. */
-            action: string | ("initialize_cluster" | "claim_epoch" | "create_organization" | "update_organization" | "delete_organization" | "create_formation" | "update_formation" | "delete_formation" | "create_sink" | "update_sink" | "delete_sink" | "update_settings" | "refused" | "raise_version" | "issue_certificate" | "renew_certificate" | "revoke_certificate" | "eject_node" | "create_token" | "revoke_token" | "restore_cluster" | "delete_token" | "request_enrollment" | "deny_enrollment" | "add_member" | "promote_member" | "remove_member" | "update_member" | "finish_membership" | "transfer_leadership" | "report_keys" | "begin_rewrap" | "finish_rewrap" | "export_credentials" | "release_cluster" | "redrive_letters" | "discard_letters" | "seek_sink" | "halt_sink" | "create_provider" | "update_provider" | "delete_provider" | "grant_role" | "withdraw_role" | "create_api_token" | "rotate_api_token" | "delete_api_token" | "sign_in" | "sign_out" | "set_two_person_rule" | "request_approval" | "approve" | "delete_approval" | "create_rule" | "replace_rule" | "delete_rule" | "read_document" | "read_journal" | "read_letter" | "test_sink" | "export_audit" | "checkpoint" | "change_forwarding" | "change_job" | "reopen_enrollment");
+            action: string | ("initialize_cluster" | "claim_epoch" | "create_organization" | "update_organization" | "delete_organization" | "create_formation" | "update_formation" | "delete_formation" | "create_sink" | "update_sink" | "delete_sink" | "update_settings" | "refused" | "raise_version" | "issue_certificate" | "renew_certificate" | "revoke_certificate" | "eject_node" | "create_token" | "revoke_token" | "restore_cluster" | "delete_token" | "request_enrollment" | "deny_enrollment" | "add_member" | "promote_member" | "remove_member" | "update_member" | "finish_membership" | "transfer_leadership" | "report_keys" | "begin_rewrap" | "finish_rewrap" | "export_credentials" | "release_cluster" | "redrive_letters" | "discard_letters" | "seek_sink" | "halt_sink" | "create_provider" | "update_provider" | "delete_provider" | "grant_role" | "withdraw_role" | "create_api_token" | "rotate_api_token" | "delete_api_token" | "sign_in" | "sign_out" | "set_two_person_rule" | "request_approval" | "approve" | "delete_approval" | "create_rule" | "replace_rule" | "delete_rule" | "read_document" | "read_journal" | "read_letter" | "test_sink" | "export_audit" | "checkpoint" | "change_forwarding" | "change_job" | "reopen_enrollment" | "repair_sink");
             /**
              * Format: int32
              * @description The number that represents the action when an entry's hash is computed.
@@ -2640,7 +2694,7 @@ export interface components {
         /** @description An entry of an audit chain. `hash` = SHA-256(previous hash ‖ CBOR of the entry's content). */
         AuditEntryView: {
             /** @description The requested action in snake_case, such as `create_organization`. */
-            action: string | ("initialize_cluster" | "claim_epoch" | "create_organization" | "update_organization" | "delete_organization" | "create_formation" | "update_formation" | "delete_formation" | "create_sink" | "update_sink" | "delete_sink" | "update_settings" | "refused" | "raise_version" | "issue_certificate" | "renew_certificate" | "revoke_certificate" | "eject_node" | "create_token" | "revoke_token" | "restore_cluster" | "delete_token" | "request_enrollment" | "deny_enrollment" | "add_member" | "promote_member" | "remove_member" | "update_member" | "finish_membership" | "transfer_leadership" | "report_keys" | "begin_rewrap" | "finish_rewrap" | "export_credentials" | "release_cluster" | "redrive_letters" | "discard_letters" | "seek_sink" | "halt_sink" | "create_provider" | "update_provider" | "delete_provider" | "grant_role" | "withdraw_role" | "create_api_token" | "rotate_api_token" | "delete_api_token" | "sign_in" | "sign_out" | "set_two_person_rule" | "request_approval" | "approve" | "delete_approval" | "create_rule" | "replace_rule" | "delete_rule" | "read_document" | "read_journal" | "read_letter" | "test_sink" | "export_audit" | "checkpoint" | "change_forwarding" | "change_job" | "reopen_enrollment");
+            action: string | ("initialize_cluster" | "claim_epoch" | "create_organization" | "update_organization" | "delete_organization" | "create_formation" | "update_formation" | "delete_formation" | "create_sink" | "update_sink" | "delete_sink" | "update_settings" | "refused" | "raise_version" | "issue_certificate" | "renew_certificate" | "revoke_certificate" | "eject_node" | "create_token" | "revoke_token" | "restore_cluster" | "delete_token" | "request_enrollment" | "deny_enrollment" | "add_member" | "promote_member" | "remove_member" | "update_member" | "finish_membership" | "transfer_leadership" | "report_keys" | "begin_rewrap" | "finish_rewrap" | "export_credentials" | "release_cluster" | "redrive_letters" | "discard_letters" | "seek_sink" | "halt_sink" | "create_provider" | "update_provider" | "delete_provider" | "grant_role" | "withdraw_role" | "create_api_token" | "rotate_api_token" | "delete_api_token" | "sign_in" | "sign_out" | "set_two_person_rule" | "request_approval" | "approve" | "delete_approval" | "create_rule" | "replace_rule" | "delete_rule" | "read_document" | "read_journal" | "read_letter" | "test_sink" | "export_audit" | "checkpoint" | "change_forwarding" | "change_job" | "reopen_enrollment" | "repair_sink");
             /**
              * Format: int32
              * @description The numeric code of the action, which is used to compute the entry's hash.
@@ -3048,6 +3102,31 @@ export interface components {
             /** @description The part of the keys before the first `:`. */
             collection: string;
         };
+        /** @description The result of comparing a sink's destination with the gateway, in documents. */
+        ComparisonView: {
+            /** @description The first 100 documents that differed. Empty for a caller without permission to read documents. */
+            differences: components["schemas"]["DifferenceView"][];
+            /**
+             * Format: int64
+             * @description The number of documents that differed, including any that were then repaired.
+             */
+            different: number;
+            /**
+             * Format: int64
+             * @description The number of documents that were equal.
+             */
+            equal: number;
+            /**
+             * Format: int64
+             * @description The number of documents that differed, and were equal after the repair.
+             */
+            repaired: number;
+            /**
+             * Format: int64
+             * @description The number of documents that weren't compared because their latest event was still being delivered.
+             */
+            skipped: number;
+        };
         /**
          * @description Whether the gateway has everything that a formation's devices have offered.
          * @enum {string}
@@ -3074,9 +3153,9 @@ export interface components {
         };
         /**
          * @description A sink's credentials for its destination, which the API never returns. Webhook:
-         *     `signing_secret`, `bearer_token`, `headers`. NATS: `user` and `password`, or `token`, or
-         *     `creds`. Kafka, Redis, Postgres: `user`, `password`. For TLS with any of these: `ca`,
-         *     `client_certificate`, `client_key`.
+         *     `signing_secret`, `headers`, and `bearer_token` or `user` and `password`. NATS: `user` and
+         *     `password`, or `token`, or `creds`. Kafka, Redis, Postgres: `user`, `password`. For TLS with any
+         *     of these: `ca`, `client_certificate`, `client_key`. For any sink that hashes fields: `hash_key`.
          */
         Credentials: {
             /** @description A token sent as `Authorization: Bearer` in webhook requests. */
@@ -3092,6 +3171,11 @@ export interface components {
             client_key?: string | null;
             /** @description The contents of a NATS `.creds` file. */
             creds?: string | null;
+            /**
+             * @description The key for the fields in `redact.hash`: at least 16 bytes. Sinks with the same key produce the same
+             *     hashes. If omitted, a sink keeps its key, or gets a generated one. Requires cluster version 8.
+             */
+            hash_key?: string | null;
             /** @description Additional HTTP headers for each webhook request; at most 16. */
             headers?: {
                 [key: string]: string;
@@ -3105,9 +3189,9 @@ export interface components {
              *     omitted, a new webhook gets a generated secret, and an existing webhook keeps its secret.
              */
             signing_secret?: string | null;
-            /** @description The authentication token for a NATS server. */
+            /** @description The authentication token for a NATS server, or the password of Redis sentinels if it isn't the primary's. */
             token?: string | null;
-            /** @description The user name for NATS, Kafka, Redis or Postgres. */
+            /** @description The user name for NATS, Kafka, Redis, Postgres, or a webhook's Basic authentication. */
             user?: string | null;
         };
         /** @description The secret credentials that a device uses to join a formation's mesh. */
@@ -3158,8 +3242,9 @@ export interface components {
              */
             lag: number;
             /**
-             * @description The first and last sequence numbers of the events that the journal dropped while the sink was last
-             *     stopped; null if there were none. The sink received the current documents instead.
+             * @description The first and last sequence numbers of the latest events that the sink skipped, because the journal had
+             *     dropped them or lacked their documents; null if there were none. The sink received the current documents
+             *     instead.
              */
             missed?: [
                 number,
@@ -3336,6 +3421,20 @@ export interface components {
             last_seen?: number | null;
             /** @description The organization's ID. */
             org_id: string;
+        };
+        /**
+         * @description How a destination's copy of a document differs from the gateway's.
+         * @enum {string}
+         */
+        DifferenceKindView: "missing" | "different" | "extra";
+        /** @description A document on which a destination and the gateway disagree. */
+        DifferenceView: {
+            /** @description The document's formation. */
+            app_id: string;
+            /** @description The document's key. */
+            document_id: string;
+            /** @description How the destination differs. */
+            kind: components["schemas"]["DifferenceKindView"];
         };
         /** @description A request to discard dead letters. */
         DiscardBody: {
@@ -4071,7 +4170,7 @@ export interface components {
          * @description The type of a job.
          * @enum {string}
          */
-        JobKind: "redrive" | "rewrap" | "verify" | "backup";
+        JobKind: "redrive" | "rewrap" | "verify" | "backup" | "verify_sink";
         /**
          * @description Whether a job is running, or how it finished.
          * @enum {string}
@@ -4088,6 +4187,7 @@ export interface components {
             began_by?: string | null;
             /** @description Whether the job is running and its kind supports cancellation. */
             cancellable: boolean;
+            comparison?: components["schemas"]["ComparisonView"] | null;
             /**
              * Format: int64
              * @description The number of items that succeeded, including dead letters that were discarded in the meantime.
@@ -4110,12 +4210,12 @@ export interface components {
             message?: string | null;
             /** @description The organization that owns the job; null for cluster-level jobs. */
             org_id?: string | null;
-            /** @description The sink whose dead letters are redriven; null for other kinds of job. */
+            /** @description The sink that is verified, or whose dead letters are redriven; null for other kinds of job. */
             sink_id?: string | null;
             state: components["schemas"]["JobState"];
             /**
              * Format: int64
-             * @description The number of items to process: dead letters, secrets, audit entries or snapshots.
+             * @description The number of items to process: dead letters, secrets, audit entries, snapshots or documents.
              */
             total: number;
         };
@@ -4124,10 +4224,25 @@ export interface components {
             /** @description The peer listener addresses of 1 to 16 members, as `host:port`. */
             addresses: string[];
         };
-        /** @description Produces events to a Kafka topic. The record key is the document key. */
+        /**
+         * @description The compression codec for Kafka record batches.
+         * @enum {string}
+         */
+        KafkaCompression: "none" | "gzip" | "snappy" | "lz4";
+        /**
+         * @description The format of a Kafka record's key and value.
+         * @enum {string}
+         */
+        KafkaEnvelope: "plain" | "debezium";
+        /**
+         * @description Produces events to a Kafka topic. With the payload `state`, the record key is `<org>/<formation>/<document>` and a
+         *     tombstone follows each deletion. With `patches`, the record key is the document key.
+         */
         KafkaSink: {
             /** @description Comma-separated list of `host:port` addresses. Defaults to the brokers in the node's configuration. */
             brokers?: string;
+            compression?: components["schemas"]["KafkaCompression"] | null;
+            envelope?: components["schemas"]["KafkaEnvelope"] | null;
             sasl?: components["schemas"]["SaslMechanism"] | null;
             /** @description Whether to connect to the brokers over TLS. Implied if the credentials include certificates. */
             tls?: boolean;
@@ -4412,6 +4527,11 @@ export interface components {
              */
             revision: number;
         };
+        /**
+         * @description How an event describes its document.
+         * @enum {string}
+         */
+        PayloadView: "patches" | "state";
         /** @description A mesh node that is or was connected to the gateway. */
         PeerView: {
             /** @description The addresses at which the node was last reached. */
@@ -4460,8 +4580,8 @@ export interface components {
             /** @description The schema that contains the tables: lowercase letters, digits and `_`. Defaults to `peat`. */
             schema?: string;
             /**
-             * @description `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in the URL is
-             *     moved to the credentials.
+             * @description A connection string as for `psql`: `postgres://user@host[:port][,…]/database[?sslmode=verify-full&…]`, or
+             *     `key=value` pairs. A password in it is moved to the credentials.
              */
             url: string;
         };
@@ -4679,6 +4799,19 @@ export interface components {
              */
             to: number;
         };
+        /** @description The document fields whose values a sink doesn't receive. Each entry is a dotted path, such as `owner.email`. */
+        RedactedFields: {
+            /**
+             * @description Fields that are removed.
+             * @default []
+             */
+            drop?: string[];
+            /**
+             * @description Fields whose values are replaced by a hash, keyed with the credential `hash_key`.
+             * @default []
+             */
+            hash?: string[];
+        };
         /**
          * @description The credential that completes a program's sign-in: `ticket` with `answer`, or `device_code`. If no
          *     field is set, the connection's client certificate is used.
@@ -4724,8 +4857,9 @@ export interface components {
             /** @description The stream's key. */
             stream: string;
             /**
-             * @description `redis://[user@]host[:port][/database]`, or `rediss://` for TLS. For a cluster, a comma-separated list
-             *     of any of its nodes. A password in the URL is moved to the credentials.
+             * @description `redis://[[user:]password@]host[:port][/database]`, or `rediss://` for TLS. For a cluster, a comma-separated
+             *     list of any of its nodes. For Sentinel, `redis+sentinel://host:26379,host:26379/name[/database]`. A password in
+             *     the URL is moved to the credentials.
              */
             url: string;
         };
@@ -4776,6 +4910,28 @@ export interface components {
              * @description Unix time in ms at which the device signed the request.
              */
             timestamp_ms: number;
+        };
+        /** @description A redelivery that the gateway started because a destination lost data or held another gateway's. */
+        RepairView: {
+            /**
+             * Format: int64
+             * @description The sequence number after which delivery resumed.
+             */
+            after: number;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the repair started.
+             */
+            began_at: number;
+            /** @description Whether the destination received document snapshots instead of the journal's events. */
+            by_snapshot: boolean;
+            /** @description What was wrong with the destination. */
+            reason: string;
+            /**
+             * Format: int64
+             * @description The sequence number that the sink had acknowledged.
+             */
+            through: number;
         };
         /** @description The result of verifying an audit chain. */
         ReportView: {
@@ -5079,6 +5235,13 @@ export interface components {
          * @enum {string}
          */
         SaslMechanism: "PLAIN" | "SCRAM-SHA-256" | "SCRAM-SHA-512";
+        /** @description A JSON Schema of the events that sinks deliver. */
+        SchemaLink: {
+            /** @description The schema's file name, such as `state-event.json`. */
+            name: string;
+            /** @description The path at which the schema is served. */
+            path: string;
+        };
         /** @description A resource that matches a search. */
         SearchHit: {
             /** @description The resource's formation, if it has one. */
@@ -5251,6 +5414,8 @@ export interface components {
             /** @description A human-readable name: at most 128 bytes, unique in the organization. Requires cluster version 7. */
             name?: string | null;
             order?: components["schemas"]["OrderView"] | null;
+            payload?: components["schemas"]["PayloadView"] | null;
+            redact?: components["schemas"]["RedactedFields"] | null;
             /** @description The kind of destination, with its settings. */
             sink_type: components["schemas"]["SinkType"];
             /** @description The position at which delivery starts. */
@@ -5299,6 +5464,8 @@ export interface components {
             /** @description A new name; an empty string removes the name. */
             name?: string | null;
             order?: components["schemas"]["OrderView"] | null;
+            payload?: components["schemas"]["PayloadView"] | null;
+            redact?: components["schemas"]["RedactedFields"] | null;
             sink_type?: components["schemas"]["SinkType"] | null;
             /**
              * @description Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Requires
@@ -5356,6 +5523,8 @@ export interface components {
              * @description The number of dead letters that need an operator's decision.
              */
             refused_letters: number;
+            /** @description The last 10 times that the gateway found data missing from the destination, newest first. */
+            repairs: components["schemas"]["RepairView"][];
             /**
              * Format: int64
              * @description Unix time in ms at which the sink entered this state; null for a pause from before cluster version 6.
@@ -5370,6 +5539,8 @@ export interface components {
              * @description The HTTP status of the last failure, if there was one.
              */
             status?: number | null;
+            /** @description Problems with the destination that put data at risk, but don't stop delivery. */
+            warnings: string[];
         };
         /** @description The type of a sink and its destination settings. */
         SinkType: {
@@ -5416,6 +5587,9 @@ export interface components {
             order: components["schemas"]["OrderView"];
             /** @description The organization whose events the sink receives. */
             org_id: string;
+            /** @description How events describe their documents. */
+            payload: components["schemas"]["PayloadView"];
+            redact?: components["schemas"]["RedactedFields"] | null;
             /**
              * Format: int64
              * @description The sink's revision, also sent as `ETag`, for `If-Match`.
@@ -5667,6 +5841,14 @@ export interface components {
          * @enum {string}
          */
         UsedFor: "people" | "devices";
+        /** @description A request to compare a sink's destination with the gateway's documents. */
+        VerifySinkBody: {
+            /**
+             * @description Whether to deliver the documents that differ again, and to delete those that the gateway doesn't have.
+             * @default false
+             */
+            repair?: boolean;
+        };
         /** @description A node's uptime, disk space, clock offset and certificate expiry times. */
         Vitals: {
             /**
@@ -5761,7 +5943,10 @@ export interface components {
              * @description Maximum number of in-flight requests (1 to 256). Defaults to 16, or 4 with batching.
              */
             requests_max?: number | null;
-            /** @description Absolute `http` or `https` URL. */
+            /**
+             * @description Absolute `http` or `https` URL. A user and password in it are moved to the credentials, and sent with Basic
+             *     authentication.
+             */
             url: string;
         };
         /**
@@ -14660,6 +14845,70 @@ export interface operations {
             };
         };
     };
+    verify_sink: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The sink ID */
+                sink_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["VerifySinkBody"];
+            };
+        };
+        responses: {
+            /** @description Created; the Location header contains the path of the resource */
+            201: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The path of the created resource */
+                    Location?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["JobView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     create_token: {
         parameters: {
             query?: {
@@ -15113,6 +15362,98 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_schemas: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SchemaLink"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_schema: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description The schema's file name, such as `state-event.json` */
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/schema+json": Record<string, never>;
+                };
             };
             /** @description Error */
             default: {

@@ -1,0 +1,85 @@
+//! Validates the settings that determine what a sink's events contain.
+
+use peat_gateway_cdc::redaction;
+use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_state::command::UpdateSink;
+use peat_gateway_state::record::{DeliveryOrder, Payload, Redaction, Sink};
+
+use super::NewSink;
+use super::encryption::invalid_field;
+use crate::Error;
+
+const INVALID_PAYLOAD: &str = "invalid_payload";
+const INVALID_REDACTION: &str = "invalid_redaction";
+
+/// The settings of a sink that constrain one another, as they will be after a request.
+pub(super) struct PayloadSettings<'s> {
+    payload: Payload,
+    order: DeliveryOrder,
+    unwrap_value: bool,
+    redaction: Option<&'s Redaction>,
+}
+
+impl<'s> PayloadSettings<'s> {
+    /// Returns the settings of a new sink.
+    pub(super) fn of_new(new: &'s NewSink) -> Self {
+        Self {
+            payload: new.payload.unwrap_or_default(),
+            order: new.order.unwrap_or_default(),
+            unwrap_value: new.unwrap_value.unwrap_or(true),
+            redaction: new.redaction.as_ref(),
+        }
+    }
+
+    /// Returns the settings that result from an update.
+    pub(super) fn after(stored: &'s Sink, update: &'s UpdateSink) -> Self {
+        Self {
+            payload: update.payload.or(stored.payload).unwrap_or_default(),
+            order: update.order.or(stored.order).unwrap_or_default(),
+            unwrap_value: update.unwrap_value.or(stored.unwrap_value).unwrap_or(false),
+            redaction: update.redaction.as_ref().or(stored.redaction.as_ref()),
+        }
+    }
+
+    /// Rejects settings that contradict one another or the destination's.
+    pub(super) fn check(&self, destination: &SinkType) -> Result<(), Error> {
+        if self.payload == Payload::State && self.order == DeliveryOrder::Relaxed {
+            let detail = "the payload 'state' requires strict order, because a redriven event would overwrite a \
+                          newer state; set the order to 'strict', or the payload to 'patches'";
+            return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
+        }
+        if self.payload != Payload::State && needs_state(destination) {
+            let detail = "the envelope 'debezium' requires the payload 'state'; set that payload, or the \
+                          envelope 'plain'";
+            return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
+        }
+        let Some(fields) = self.redaction.filter(|fields| !fields.is_empty()) else {
+            return Ok(());
+        };
+        redaction::validate(fields)
+            .map_err(|invalid| invalid_field(INVALID_REDACTION, "", invalid))?;
+        if !self.unwrap_value {
+            let detail = "redaction requires unwrap_value, because fields inside peat-node's wrapper would \
+                          otherwise be delivered unredacted; set unwrap_value to true";
+            return Err(Error::field(INVALID_REDACTION, "/unwrap_value", detail));
+        }
+        Ok(())
+    }
+
+    /// Whether the sink needs a hash key.
+    pub(super) fn hashes(&self) -> bool {
+        self.redaction.is_some_and(|fields| !fields.hash.is_empty())
+    }
+
+    /// Whether the destination may learn more about a field than under the `old` redaction.
+    pub(super) fn reveals_more_than(&self, old: &Redaction) -> bool {
+        let Some(new) = self.redaction else { return !old.is_empty() };
+        old.drop.iter().any(|field| !new.drop.contains(field))
+            || old.hash.iter().any(|field| !new.drop.contains(field) && !new.hash.contains(field))
+    }
+}
+
+/// Whether a destination's settings work only with [`Payload::State`].
+pub(crate) fn needs_state(destination: &SinkType) -> bool {
+    matches!(destination, SinkType::Kafka(kafka) if kafka.needs_state_payload())
+}

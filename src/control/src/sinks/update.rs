@@ -1,0 +1,124 @@
+//! Updates a sink, after validating the settings that result from the update.
+
+use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
+use peat_gateway_state::Command;
+use peat_gateway_state::command::UpdateSink;
+use peat_gateway_state::outcome::code;
+
+use super::encryption::{StoredSink, authorize_destination, checked_type};
+use super::payload::{PayloadSettings, needs_state};
+use super::{SinkChanges, Sinks, WrittenSink, checked_name, sink, sink_id};
+use crate::access::{Operation, Resource, authorize};
+use crate::{Call, Error, Kind, Reply, org_id};
+
+impl Sinks {
+    /// Updates, pauses or resumes a sink.
+    ///
+    /// # Errors
+    /// `not_found`, `precondition_failed`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`,
+    /// `invalid_redaction`, `invalid_credentials`; `record_version_conflict` if another request changed the sink
+    /// concurrently; `credentials_required` if the sink moves to another server.
+    pub async fn update(
+        &self,
+        call: &Call,
+        org: &str,
+        sink_text: &str,
+        expected_revision: Option<u64>,
+        mut changes: SinkChanges,
+    ) -> Result<Reply<WrittenSink>, Error> {
+        authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
+        let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
+        let mut is_constrained = changes.payload.is_some()
+            || changes.redaction.is_some()
+            || changes.order.is_some()
+            || changes.unwrap_value.is_some();
+        // If the sink no longer exists, `apply` rejects the request or, for a retry, returns the earlier result.
+        let stored =
+            match is_constrained || changes.sink_type.is_some() || changes.credentials.is_some() {
+                true => self.read_stored(call, &org_id, &sink_id).await?,
+                false => None,
+            };
+        let settings = changes
+            .sink_type
+            .map(|mut given| {
+                if let Some(stored) = &stored {
+                    given = SinkType::keep_stored_user(given, &stored.sink.sink_type);
+                }
+                checked_type(&self.sink_settings, call, org, &given, &mut changes.credentials)
+            })
+            .transpose()?;
+        is_constrained |= settings.as_ref().is_some_and(needs_state);
+        let mut command = UpdateSink {
+            org_id: org_id.clone(),
+            sink_id: sink_id.clone(),
+            expected_revision,
+            enabled: changes.enabled,
+            sink_type: settings.as_ref().map(SinkType::stored),
+            filter: changes.filter,
+            credentials: None,
+            order: changes.order,
+            attempts_max: changes.attempts_max,
+            name: checked_name(changes.name)?,
+            unwrap_value: changes.unwrap_value,
+            payload: changes.payload,
+            redaction: changes.redaction,
+        };
+        if let Some(filter) = &command.filter {
+            self.check_filter(call, &org_id, Some(&sink_id), filter).await?;
+        }
+        let mut generated = None;
+        if let Some(stored) = stored {
+            generated =
+                self.resolve(call, &stored, settings, changes.credentials, &mut command).await?;
+            if is_constrained {
+                // Two updates that are each valid against this revision may be invalid together.
+                command.expected_revision.get_or_insert(stored.sink.revision);
+            }
+        }
+        let proposed = self.store.propose(call, Command::UpdateSink(command)).await;
+        let Reply { value: sink, index } = sink(proposed.map_err(|error| {
+            if expected_revision.is_none() && error.code == code::PRECONDITION_FAILED {
+                let detail = "another request changed the sink concurrently; send the update again";
+                return Error::new(Kind::Conflict, code::RECORD_VERSION_CONFLICT, detail);
+            }
+            error
+        })?)?;
+        Ok(Reply { value: WrittenSink { sink, signing_secret: generated }, index })
+    }
+
+    /// Validates an update against the stored sink, and adds the resulting credentials to it. Returns the signing
+    /// secret, if one was generated.
+    async fn resolve(
+        &self,
+        call: &Call,
+        stored: &StoredSink,
+        settings: Option<SinkType>,
+        credentials: Option<SinkCredentials>,
+        command: &mut UpdateSink,
+    ) -> Result<Option<SecretText>, Error> {
+        let old = &stored.sink;
+        let old_fields = old.redaction.clone().unwrap_or_default();
+        // Restating a default must not require a newer cluster version.
+        command.payload.take_if(|payload| *payload == old.payload.unwrap_or_default());
+        command.redaction.take_if(|fields| *fields == old_fields);
+        let result = PayloadSettings::after(old, command);
+        // Whoever knows the key can test guesses against the hashes.
+        let sets_key = !old_fields.hash.is_empty()
+            && credentials.as_ref().is_some_and(|given| given.hash_key.is_some());
+        if sets_key || result.reveals_more_than(&old_fields) {
+            authorize_destination(call, old.org_id.as_str(), &old.sink_type)?;
+        }
+        let before = SinkType::read(&old.sink_type).map_err(Error::internal)?;
+        result.check(settings.as_ref().unwrap_or(&before))?;
+        let hashes = result.hashes();
+        let starts_hashing = hashes && old_fields.hash.is_empty();
+        if settings.is_none() && credentials.is_none() && !starts_hashing {
+            return Ok(None);
+        }
+        let (sealed, generated) =
+            self.new_credentials(call, stored, settings.as_ref(), credentials, hashes).await?;
+        command.credentials = sealed;
+        Ok(generated)
+    }
+}
