@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
 use crate::support::device_fleet::DeviceFleet;
-use crate::support::{self, wait_for};
+use crate::support::response_dropper::ResponseDropper;
+use crate::support::{self, cli, ports, wait_for};
 
 fn client(cluster: &Cluster) -> Client {
     Client::builder(cluster.nodes.iter().map(|node| node.url()))
@@ -92,6 +93,7 @@ fn responses_decode_into_their_types_without_loss() {
             get_session(), list_sign_in_methods(), get_audit("acme"), count_audit("acme"),
             verify_audit("acme"), get_audit_status("acme"), get_audit_forwarding("acme"),
             get_cluster(), get_keys(), get_keys_in_use(), get_settings(), list_vitals(), list_backups(),
+            list_schemas(), get_schema("state-event.json"),
             health(), set_two_person_rule("acme", &typed(json!({"enabled": true}))),
             request_approval("acme", &typed(approval)),
         );
@@ -134,5 +136,25 @@ fn writes_are_applied_once_across_a_leader_crash_and_lists_are_complete() {
         let update = update.if_match(Some(first.revision));
         assert_eq!(client.call(update.clone()).await.unwrap().display_name, "Renamed");
         assert_eq!(client.call(update).await.unwrap_err().code(), Some("precondition_failed"));
+    });
+}
+
+#[test]
+fn cli_retries_a_write_whose_response_is_lost_only_with_the_retries_option() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let cluster = Cluster::start_relaxed(1).await;
+        let port = ports::free();
+        let proxy = ResponseDropper::start(port, cluster.nodes[0].http_port, b"POST /orgs").await;
+        let create = async |options: &str| {
+            proxy.arm();
+            let line = format!("org create {options} -o json --url http://127.0.0.1:{port}");
+            let run = move || cli::run(&line.split(' ').collect::<Vec<_>>());
+            tokio::task::spawn_blocking(run).await.unwrap()
+        };
+        assert!(create("first").await.failed(7).contains("the outcome is unknown"));
+        // A retry with another idempotency key would fail with `already_exists`.
+        assert_eq!(create("second --retries 2").await.json()["org_id"], "second");
+        assert_eq!(proxy.dropped(), 2);
     });
 }

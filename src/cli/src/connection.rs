@@ -193,6 +193,15 @@ impl Context {
         Ok(output::write(&self.record(columns, record))?)
     }
 
+    /// Prints a list inside the record that was just printed, as a table below it. In JSON, the record already
+    /// contains the list.
+    pub(crate) fn print_details(&self, columns: &[Column], rows: &[Value]) -> Result<(), Failure> {
+        if self.format == Format::Json || rows.is_empty() {
+            return Ok(());
+        }
+        Ok(output::write(&format!("\n{}", output::table_in_full(columns, rows)))?)
+    }
+
     /// Renders rows in the selected format.
     pub(crate) fn rows(&self, columns: &[Column], rows: &[Value]) -> String {
         output::rows(self.format, columns, rows)

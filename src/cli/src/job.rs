@@ -7,11 +7,12 @@ use peat_gateway_api_types::query::JobsQuery;
 use peat_gateway_api_types::{JobBody, JobKind, JobState, JobView};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
+use serde_json::Value;
 
 use super::fields::{columns, field};
 use super::input::one_of;
 use super::output::Column;
-use super::{Connection, Exit, Failure, exit_of};
+use super::{Connection, Context, Exit, Failure, exit_of};
 
 /// Polling interval while waiting for a job.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -85,9 +86,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Show { job, wait } => (requests::get_job(job), wait),
         Verb::Cancel { job } => (requests::cancel_job(job), false),
     };
-    let (mut job, mut unavailable) = (context.client.send(request).await?.into_json(), 0);
-    let (id, state) = (field!(JobView: job_id).text(&job), field!(JobView: state));
-    while wait && state.decode(&job) == Some(JobState::Running) {
+    let job = context.client.send(request).await?.into_json();
+    if !wait {
+        return context.print_record(COLUMNS, &job);
+    }
+    let job = finished(&context, job).await?;
+    context.print_record(COLUMNS, &job)?;
+    check_succeeded(&job)
+}
+
+/// Polls a job until it has finished, and returns it.
+pub(crate) async fn finished(context: &Context, mut job: Value) -> Result<Value, Failure> {
+    let (id, mut unavailable) = (field!(JobView: job_id).text(&job), 0);
+    while field!(JobView: state).decode(&job) == Some(JobState::Running) {
         tokio::time::sleep(POLL_INTERVAL).await;
         match context.client.send(requests::get_job(&id)).await {
             Err(error) if exit_of(&error) == Exit::Unavailable && unavailable < UNAVAILABLE_MAX => {
@@ -96,12 +107,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             response => (job, unavailable) = (response?.into_json(), 0),
         }
     }
-    context.print_record(COLUMNS, &job)?;
-    if wait && state.decode(&job) != Some(JobState::Done) {
-        return Err(Failure::new(
-            Exit::Failed,
-            format!("job {id} finished in state {}", state.json(&job)),
-        ));
+    Ok(job)
+}
+
+/// Fails unless a finished job succeeded.
+pub(crate) fn check_succeeded(job: &Value) -> Result<(), Failure> {
+    let (id, state) = (field!(JobView: job_id).text(job), field!(JobView: state));
+    if state.decode(job) == Some(JobState::Done) {
+        return Ok(());
     }
-    Ok(())
+    Err(Failure::new(Exit::Failed, format!("job {id} finished in state {}", state.json(job))))
 }

@@ -77,10 +77,18 @@ pub(crate) fn json(value: &Value) -> String {
 }
 
 fn table(columns: &[Column], rows: &[Value]) -> String {
+    table_of(columns, rows, table_cell)
+}
+
+/// Renders a table without truncating its cells.
+pub(crate) fn table_in_full(columns: &[Column], rows: &[Value]) -> String {
+    table_of(columns, rows, field_cell)
+}
+
+fn table_of(columns: &[Column], rows: &[Value], render: fn(&Value, &str) -> String) -> String {
     let mut lines = vec![columns.iter().map(|(heading, _)| (*heading).to_owned()).collect()];
     for row in rows {
-        let cells: Vec<String> =
-            columns.iter().map(|(_, pointer)| table_cell(row, pointer)).collect();
+        let cells: Vec<String> = columns.iter().map(|(_, pointer)| render(row, pointer)).collect();
         lines.push(cells);
     }
     let widths: Vec<usize> = (0..columns.len())

@@ -12,13 +12,19 @@ use crate::sink::destination::Destination;
 use crate::{Context, Exit, Failure};
 
 /// Sink options that apply only to documents.
-const FOR_DOCUMENTS: [&str; 8] = [
+const FOR_DOCUMENTS: [&str; 14] = [
     "formations",
     "collections",
     "kinds",
     "key_prefixes",
     "order",
     "attempts_max",
+    "unwrap_value",
+    "payload",
+    "drop_fields",
+    "hash_fields",
+    "clear_redaction",
+    "envelope",
     "postgres",
     "schema",
 ];
@@ -68,6 +74,11 @@ impl Verb {
                 let sink = destination.body(&Process)?;
                 if sink.name.is_some() || sink.unwrap_value.is_some() {
                     return Err(invalid("--name and --unwrap-value apply only to sinks"));
+                }
+                if sink.payload.is_some() || sink.redact.is_some() {
+                    return Err(invalid(
+                        "--payload, --drop-field, --hash-field and --clear-redaction apply only to sinks",
+                    ));
                 }
                 let body = ForwardingBody {
                     sink_type: sink.sink_type,

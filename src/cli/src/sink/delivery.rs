@@ -1,7 +1,7 @@
 //! `sink cursor`, `status`, `attempts` and `test`: delivery status and diagnostics.
 
 use peat_gateway_api_types::invisible_chars::replace_invisible;
-use peat_gateway_api_types::{AttemptView, CursorView, SinkBody, SinkStatus, SinkView};
+use peat_gateway_api_types::{AttemptView, CursorView, RepairView, SinkBody, SinkStatus, SinkView};
 use peat_gateway_client::requests;
 
 use crate::fields::{columns, field, items};
@@ -26,6 +26,17 @@ const OVERVIEW_COLUMNS: &[Column] = columns! { SinkStatus:
     ("LAG", behind_events),
     ("LAG (SECONDS)", behind_seconds),
     ("DEAD LETTERS", dead_letters),
+    ("REASON", reason),
+};
+
+/// The overview shows only a sink's first warning.
+const FIRST_WARNING_COLUMN: &[Column] = columns! { SinkStatus: ("WARNING", warnings[0]) };
+
+const REPAIR_COLUMNS: &[Column] = columns! { RepairView:
+    ("REPAIR STARTED", began_at),
+    ("AFTER", after),
+    ("THROUGH", through),
+    ("BY SNAPSHOT", by_snapshot),
     ("REASON", reason),
 };
 
@@ -61,7 +72,11 @@ pub(super) async fn status(
 ) -> Result<(), Failure> {
     if let Some(sink) = sink {
         let columns = [OVERVIEW_COLUMNS, DETAIL_COLUMNS].concat();
-        return context.show(requests::get_sink_status(org, sink), &columns).await;
+        let status = context.client.send(requests::get_sink_status(org, sink)).await?.into_json();
+        context.print_record(&columns, &status)?;
+        // The empty pointer selects the whole item.
+        context.print_details(&[("WARNINGS", "")], field!(SinkStatus: warnings).items(&status))?;
+        return context.print_details(REPAIR_COLUMNS, field!(SinkStatus: repairs).items(&status));
     }
     let sinks = context.client.list(requests::list_sinks(org)).await?;
     let mut all = Vec::new();
@@ -69,7 +84,7 @@ pub(super) async fn status(
         let id = field!(SinkView: sink_id).decode(sink).unwrap_or_default();
         all.push(context.client.send(requests::get_sink_status(org, id)).await?.into_json());
     }
-    context.print_rows(OVERVIEW_COLUMNS, &all)
+    context.print_rows(&[OVERVIEW_COLUMNS, FIRST_WARNING_COLUMN].concat(), &all)
 }
 
 /// Lists a sink's most recent delivery attempts.

@@ -4,16 +4,19 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use peat_gateway_api_types::{
-    Credentials, Filter, OrderView, SinkBody, SinkPatch, SinkType, Start,
+    Credentials, Filter, OrderView, PayloadView, RedactedFields, SinkBody, SinkPatch, SinkType,
+    SinkView, Start,
 };
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_config::{Environment, path_argument};
 use serde::Deserialize as _;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::settings::SinkSettings;
 use crate::credential_files::unusable;
+use crate::fields::field;
 use crate::input::{from_json, from_secret_json, one_of};
 use crate::{Exit, Failure};
 
@@ -47,6 +50,21 @@ pub(crate) struct Destination {
     /// Whether events contain the JSON inside peat-node's {"value": "…"} wrapper. Defaults to true for new sinks
     #[arg(long, value_name = "BOOL")]
     unwrap_value: Option<bool>,
+    /// What events contain: the whole document before and after (state, recommended), or what changed (patches,
+    /// the default)
+    #[arg(long, value_parser = one_of([("patches", PayloadView::Patches), ("state", PayloadView::State)]))]
+    payload: Option<PayloadView>,
+    /// Remove these comma-separated fields, such as owner.email, from events; can be repeated. Replaces the
+    /// sink's list of dropped fields
+    #[arg(long = "drop-field", value_name = "PATH", value_delimiter = ',')]
+    drop_fields: Vec<String>,
+    /// Replace the values of these comma-separated fields with a keyed hash; can be repeated. Replaces the
+    /// sink's list of hashed fields
+    #[arg(long = "hash-field", value_name = "PATH", value_delimiter = ',')]
+    hash_fields: Vec<String>,
+    /// Stop dropping and hashing fields, except those that this command names
+    #[arg(long)]
+    clear_redaction: bool,
     /// Display name of the sink; '' removes it
     #[arg(long)]
     name: Option<String>,
@@ -71,6 +89,8 @@ impl Destination {
         Ok(SinkBody {
             credentials: self.credentials(environment)?,
             filter: self.filter()?.unwrap_or_default(),
+            redact: self.redact(&Value::Null)?,
+            payload: self.payload,
             sink_type: self.settings.sink_type(None)?,
             name: self.name,
             start: Start::Now,
@@ -80,25 +100,21 @@ impl Destination {
         })
     }
 
-    /// Returns the request to update a sink. `stored` is its `sink_type`, which supplies omitted settings.
+    /// Returns the request to update a sink. `stored` is the sink, which supplies omitted settings.
     pub(super) fn patch(
         self,
         stored: &Value,
         environment: &dyn Environment,
     ) -> Result<SinkPatch, Failure> {
-        // The API replaces all settings together, so one that this build doesn't know would be lost.
-        let unsupported = |error| {
-            let message =
-                format!("the sink has settings that require a newer peat-gateway: {error}");
-            Failure::new(Exit::Failed, message)
-        };
         Ok(SinkPatch {
             credentials: self.credentials(environment)?,
             filter: self.filter()?,
+            redact: self.redact(field!(SinkView: redact).json(stored))?,
+            payload: self.payload,
             sink_type: if self.settings.is_empty() {
                 None
             } else {
-                let stored = Option::<SinkType>::deserialize(stored).map_err(unsupported)?;
+                let stored = stored_setting::<SinkType>(field!(SinkView: sink_type).json(stored))?;
                 Some(self.settings.sink_type(stored)?)
             },
             name: self.name,
@@ -123,9 +139,6 @@ impl Destination {
         if !self.has_filter() {
             return Ok(None);
         }
-        let trimmed = |list: &[String]| -> Vec<String> {
-            list.iter().map(|entry| trim(entry).to_owned()).collect()
-        };
         let kinds =
             self.kinds.iter().map(|kind| from_json("--kind", trim(kind).to_lowercase().into()));
         Ok(Some(Filter {
@@ -133,6 +146,22 @@ impl Destination {
             collections: trimmed(&self.collections),
             kinds: kinds.collect::<Result<_, _>>()?,
             key_prefixes: trimmed(&self.key_prefixes),
+        }))
+    }
+
+    /// Returns the redacted fields, if an option changes them. A list without an option keeps its `stored` value, so
+    /// that hashing one field doesn't stop another from being dropped.
+    fn redact(&self, stored: &Value) -> Result<Option<RedactedFields>, Failure> {
+        if !self.clear_redaction && self.drop_fields.is_empty() && self.hash_fields.is_empty() {
+            return Ok(None);
+        }
+        let kept = if self.clear_redaction { None } else { stored_setting(stored)? };
+        let RedactedFields { drop, hash } = kept.unwrap_or_default();
+        let replaced =
+            |given: &[String], kept| if given.is_empty() { kept } else { trimmed(given) };
+        Ok(Some(RedactedFields {
+            drop: replaced(&self.drop_fields, drop),
+            hash: replaced(&self.hash_fields, hash),
         }))
     }
 
@@ -158,6 +187,19 @@ impl Destination {
         }
         Ok(Some(credentials))
     }
+}
+
+fn trimmed(list: &[String]) -> Vec<String> {
+    list.iter().map(|entry| trim(entry).to_owned()).collect()
+}
+
+/// Decodes a stored setting strictly. The API replaces a setting as a whole, so a part that this build doesn't know
+/// would be lost.
+fn stored_setting<T: DeserializeOwned>(stored: &Value) -> Result<Option<T>, Failure> {
+    Option::deserialize(stored).map_err(|error| {
+        let message = format!("the sink has settings that require a newer peat-gateway: {error}");
+        Failure::new(Exit::Failed, message)
+    })
 }
 
 /// Parses the content of `--credentials-file`.

@@ -4,6 +4,7 @@ mod dead_letters;
 mod delivery;
 pub(super) mod destination;
 mod settings;
+mod verify;
 
 use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
@@ -29,9 +30,12 @@ Set up a webhook:
   peat-gateway sink dead-letters list SINK --org acme                    lists rejected events
 
 Other sinks:
-  peat-gateway sink create --org acme --kafka changes --brokers kafka:9092
-  peat-gateway sink create --org acme --redis redis://cache:6379 --stream changes
+  peat-gateway sink create --org acme --kafka changes --brokers kafka:9092 --payload state
+  peat-gateway sink create --org acme --redis redis://cache:6379 --stream changes --payload state
   peat-gateway sink create --org acme --postgres postgres://peat@db/field --from-snapshot
+  peat-gateway sink verify SINK --org acme --repair
+
+With --payload state (recommended), each event has the whole document instead of what changed.
 
 See docs/operations/sinks.md for a receiver that verifies signatures, and for how events are acknowledged.";
 
@@ -146,6 +150,14 @@ enum Verb {
         /// Sink ID
         sink: String,
     },
+    /// Compare a sink's destination with the gateway, document by document; fails if they differ
+    Verify {
+        /// Sink ID
+        sink: String,
+        /// Deliver the documents that differ again, and delete those that the gateway doesn't have
+        #[arg(long)]
+        repair: bool,
+    },
     /// Move a sink's cursor to replay or skip events
     Seek {
         #[command(flatten)]
@@ -166,6 +178,13 @@ const COLUMNS: &[Column] = columns! { SinkView:
     ("CREATED", created_at),
     ("REVISION", revision),
     ("NAME", name),
+    ("PAYLOAD", payload),
+};
+
+/// Additional fields shown for a single sink.
+const DETAIL_COLUMNS: &[Column] = columns! { SinkView:
+    ("DROPPED FIELDS", redact?.drop),
+    ("HASHED FIELDS", redact?.hash),
 };
 
 const CREDENTIAL_COLUMNS: &[Column] = columns! { CredentialNames:
@@ -192,6 +211,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Status { sink } => return delivery::status(&context, org, sink.as_deref()).await,
         Verb::Attempts { sink } => return delivery::attempts(&context, org, &sink).await,
         Verb::Test { sink } => return delivery::test(&context, org, &sink).await,
+        Verb::Verify { sink, repair } => return verify::run(&context, org, &sink, repair).await,
         Verb::Seek { target, position } => {
             let to = (position.to)
                 .or_else(|| position.sequence.map(SeekPosition::Sequence))
@@ -218,15 +238,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Get { sink } => requests::get_sink(org, sink),
         Verb::Update { target, destination } => {
             let stored = context.client.send(requests::get_sink(org, &target.sink)).await?;
-            let patch =
-                destination.patch(field!(SinkView: sink_type).json(stored.json()), &Process)?;
+            let patch = destination.patch(stored.json(), &Process)?;
             requests::update_sink(org, target.sink, &patch).if_match(target.if_match)
         }
         Verb::Pause(target) => requests::pause_sink(org, target.sink).if_match(target.if_match),
         Verb::Resume(target) => requests::resume_sink(org, target.sink).if_match(target.if_match),
     };
     let sink = context.client.send(request).await?.into_json();
-    let mut columns = COLUMNS.to_vec();
+    let mut columns = [COLUMNS, DETAIL_COLUMNS].concat();
     let secret = field!(SinkView: signing_secret);
     if !secret.json(&sink).is_null() {
         // The gateway returns a generated signing secret only in this response.

@@ -3,8 +3,8 @@
 use clap::builder::TypedValueParser;
 use clap::{ArgGroup, Args};
 use peat_gateway_api_types::{
-    FileSink, KafkaSink, NatsSink, PostgresSink, RedisSink, SaslMechanism, SinkType, WebhookFormat,
-    WebhookSink,
+    FileSink, KafkaCompression, KafkaEnvelope, KafkaSink, NatsSink, PostgresSink, RedisSink,
+    SaslMechanism, SinkType, WebhookFormat, WebhookSink,
 };
 
 use crate::input::{invalid, one_of};
@@ -25,10 +25,11 @@ pub(super) struct SinkSettings {
     /// Produce to this Kafka topic; include {app_id} for one topic per formation
     #[arg(long, value_name = "TOPIC")]
     kafka: Option<String>,
-    /// Append to a stream on this Redis server: redis://host:6379, or rediss:// for TLS
+    /// Append to a stream on this Redis server: redis://host:6379, rediss:// for TLS, or
+    /// redis+sentinel://host:26379,host:26379/name
     #[arg(long, value_name = "URL")]
     redis: Option<String>,
-    /// Write to tables in this database: postgres://user@host/database, with ?sslmode=verify-full for TLS
+    /// Write to tables in this database: postgres://user@host/database or key=value pairs, as psql accepts them
     #[arg(long, value_name = "URL")]
     postgres: Option<String>,
     /// NATS: server URL; defaults to PEAT_CDC_NATS_URL
@@ -61,6 +62,12 @@ pub(super) struct SinkSettings {
     /// Kafka: SASL mechanism for the user in the credentials
     #[arg(long, value_parser = sasl_mechanism(), ignore_case = true)]
     sasl: Option<SaslMechanism>,
+    /// Kafka: compression codec; defaults to lz4
+    #[arg(long, value_parser = compression())]
+    compression: Option<KafkaCompression>,
+    /// Kafka: record format; debezium requires --payload state
+    #[arg(long, value_parser = one_of([("plain", KafkaEnvelope::Plain), ("debezium", KafkaEnvelope::Debezium)]))]
+    envelope: Option<KafkaEnvelope>,
     /// Redis: stream key
     #[arg(long, value_name = "KEY")]
     stream: Option<String>,
@@ -91,6 +98,15 @@ fn sasl_mechanism() -> impl TypedValueParser<Value = SaslMechanism> {
     ])
 }
 
+fn compression() -> impl TypedValueParser<Value = KafkaCompression> {
+    one_of([
+        ("none", KafkaCompression::None),
+        ("gzip", KafkaCompression::Gzip),
+        ("snappy", KafkaCompression::Snappy),
+        ("lz4", KafkaCompression::Lz4),
+    ])
+}
+
 impl SinkSettings {
     pub(super) fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -114,6 +130,8 @@ impl SinkSettings {
                 apply(&mut self.brokers, &mut kafka.brokers);
                 apply(&mut self.tls, &mut kafka.tls);
                 kafka.sasl = self.sasl.take().or(kafka.sasl);
+                kafka.compression = self.compression.take().or(kafka.compression);
+                kafka.envelope = self.envelope.take().or(kafka.envelope);
             }
             SinkType::Redis(redis) => {
                 apply(&mut self.stream, &mut redis.stream);
@@ -151,7 +169,14 @@ impl SinkSettings {
         if let Some(topic) = self.kafka.take() {
             return Ok(SinkType::Kafka(match stored {
                 Some(SinkType::Kafka(stored)) => KafkaSink { topic, ..stored },
-                _ => KafkaSink { topic, brokers: String::new(), tls: false, sasl: None },
+                _ => KafkaSink {
+                    topic,
+                    brokers: String::new(),
+                    tls: false,
+                    sasl: None,
+                    compression: None,
+                    envelope: None,
+                },
             }));
         }
         if let Some(url) = self.redis.take() {
@@ -191,6 +216,8 @@ impl SinkSettings {
             ("--brokers", self.brokers.is_some()),
             ("--tls", self.tls.is_some()),
             ("--sasl", self.sasl.is_some()),
+            ("--compression", self.compression.is_some()),
+            ("--envelope", self.envelope.is_some()),
             ("--stream", self.stream.is_some()),
             ("--cluster", self.cluster.is_some()),
             ("--maxlen", self.maxlen.is_some()),
@@ -234,6 +261,10 @@ mod tests {
             (
                 "--tls=false --sasl plain",
                 json!({"Kafka": {"topic": "a", "brokers": "b:1", "sasl": "PLAIN"}}),
+            ),
+            (
+                "--tls=false --compression none --envelope debezium",
+                json!({"Kafka": {"topic": "a", "brokers": "b:1", "compression": "none", "envelope": "debezium"}}),
             ),
             ("--file f --rotate-after 1s", json!({"File": {"name": "f", "rotate_ms": 1000}})),
         ] {

@@ -25,7 +25,14 @@ impl SinkServers {
     /// Returns each kind with its `sink_type`, if a server was specified. `name` is the topic, stream or schema.
     pub fn sinks(&self, name: &str) -> [(&'static str, Option<SinkType>); 4] {
         let kafka = |brokers| {
-            SinkType::Kafka(KafkaSink { topic: name.into(), brokers, tls: false, sasl: None })
+            SinkType::Kafka(KafkaSink {
+                topic: name.into(),
+                brokers,
+                tls: false,
+                sasl: None,
+                compression: None,
+                envelope: None,
+            })
         };
         let nats =
             |url| SinkType::Nats(NatsSink { subject_prefix: name.into(), url, cloudevents: false });
