@@ -9,17 +9,17 @@ use crate::dead_letters::{cursor, journalled, journalled_in};
 use crate::support::Cluster;
 use crate::support::make::{self, org, sink_id};
 
-fn sink(cluster: &Cluster) -> Sink {
+pub(crate) fn sink(cluster: &Cluster) -> Sink {
     query::sink(&cluster.rows, &org("acme"), &sink_id("S1"))
         .expect("rows in memory are read")
         .expect("the sink")
 }
 
-fn report(cluster: &mut Cluster, news: SinkUpdate) {
+pub(crate) fn report(cluster: &mut Cluster, news: SinkUpdate) {
     cluster.done(make::report(cluster.fence(), sink(cluster).revision, news));
 }
 
-fn advance(cluster: &mut Cluster, to: u64, round: Option<u64>) {
+pub(crate) fn advance(cluster: &mut Cluster, to: u64, round: Option<u64>) {
     let advance = CursorAdvance { round, ..make::advance("acme", "S1", to, &[]) };
     cluster.done(make::commit(cluster.fence(), vec![advance]));
 }

@@ -11,8 +11,10 @@ mod delivery;
 mod divergence;
 mod enrollment;
 mod evidence;
+mod images;
 mod peat_node;
 mod rejections;
+mod repairs;
 mod samples;
 mod sealing;
 
@@ -132,8 +134,10 @@ fn samples() -> Samples {
     delivery::add(&mut samples);
     evidence::add(&mut samples);
     sealing::add(&mut samples);
+    images::add(&mut samples);
     peat_node::add(&mut samples);
     rejections::add(&mut samples);
+    repairs::add(&mut samples);
     samples.add_variants(&[
         Outcome::Done,
         Outcome::Organization(organization()),
