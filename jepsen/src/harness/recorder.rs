@@ -18,7 +18,9 @@ pub struct Recorder {
 
 struct Inner {
     events: Vec<Event>,
-    file: std::io::BufWriter<std::fs::File>,
+    file: std::fs::File,
+    /// The first error in writing the file.
+    failure: Option<std::io::Error>,
 }
 
 impl Recorder {
@@ -29,7 +31,7 @@ impl Recorder {
     pub fn begin(path: &Path) -> Result<Self> {
         let file =
             std::fs::File::create(path).with_context(|| format!("create {}", path.display()))?;
-        let inner = Inner { events: Vec::new(), file: std::io::BufWriter::new(file) };
+        let inner = Inner { events: Vec::new(), file, failure: None };
         Ok(Self { began: Instant::now(), inner: Arc::new(Mutex::new(inner)) })
     }
 
@@ -46,8 +48,11 @@ impl Recorder {
         let (index, time) = (inner.events.len() as u64, self.now());
         let event = Event { index, time, kind, process: process.to_owned(), what };
         // An event that can't be written to the file is still checked from memory.
-        if serde_json::to_writer(&mut inner.file, &event).is_ok() {
-            inner.file.write_all(b"\n").ok();
+        if let Ok(mut line) = serde_json::to_vec(&event) {
+            line.push(b'\n');
+            // Nothing is buffered, because an interrupted run is ended with SIGKILL.
+            let written = inner.file.write_all(&line);
+            inner.failure = inner.failure.take().or_else(|| written.err());
         }
         inner.events.push(event);
     }
@@ -62,13 +67,27 @@ impl Recorder {
         look(&self.inner.lock().unwrap_or_else(PoisonError::into_inner).events)
     }
 
-    /// Flushes the history and returns it.
+    /// Returns the history.
     ///
     /// # Errors
-    /// The file can't be flushed.
+    /// An event could not be written to the file.
     pub fn finish(&self) -> Result<Vec<Event>> {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
-        inner.file.flush().context("flush the history file")?;
+        inner.failure.take().map_or(Ok(()), Err).context("write the history file")?;
         Ok(std::mem::take(&mut inner.events))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_event_is_in_the_file_as_soon_as_it_is_recorded() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("history.jsonl");
+        let recorder = Recorder::begin(&path).unwrap();
+        recorder.record_observation("harness", Payload::Phase("chaos".to_owned()));
+        assert_eq!(crate::history::read(&path).unwrap(), recorder.with_events(<[_]>::to_vec));
     }
 }
