@@ -1,0 +1,148 @@
+//! The syntax of field paths, and matching them against a document's keys.
+
+use peat_gateway_state::record::Redaction;
+
+use crate::sinks::Invalid;
+
+/// Maximum number of fields in both lists together; more are rejected. Each has one bit in a [`Position`].
+const FIELDS_MAX: usize = u128::BITS as usize;
+/// Maximum size in bytes of one field's path; a longer one is rejected.
+const FIELD_BYTES_MAX: usize = 256;
+/// Characters that must be escaped. Unescaped, they suggest a glob, JSONPath or a list, and a path that silently
+/// matched nothing would leak the data.
+const RESERVED: [(char, &str); 4] = [
+    ('*', "'*' must be a whole key, as in crew.*.name"),
+    ('[', "arrays need no index: crew.name applies to every element of crew"),
+    (']', "arrays need no index: crew.name applies to every element of crew"),
+    (',', "give each field separately"),
+];
+
+#[derive(PartialEq)]
+enum Segment {
+    Any,
+    Key(String),
+}
+
+struct Field {
+    path: Vec<Segment>,
+    is_hashed: bool,
+}
+
+/// A sink's redacted fields.
+pub(super) struct Fields(Vec<Field>);
+
+/// The fields that may still match below some value of a document.
+#[derive(Clone, Copy)]
+pub(super) struct Position {
+    /// One bit per field.
+    candidates: u128,
+    /// Number of keys between the root and the value.
+    depth: usize,
+}
+
+/// What happens to the value of a key.
+pub(super) enum Rule {
+    Drop,
+    Hash,
+    /// The value is kept, except for fields inside it.
+    Descend(Position),
+}
+
+impl Position {
+    /// Whether nothing at or below this position is redacted.
+    pub(super) fn is_clear(self) -> bool {
+        self.candidates == 0
+    }
+}
+
+impl Fields {
+    /// Parses and validates both lists.
+    pub(super) fn parse(redaction: &Redaction) -> Result<Self, Invalid> {
+        let count = redaction.drop.len() + redaction.hash.len();
+        if count > FIELDS_MAX {
+            let why = format!("must have at most {FIELDS_MAX} fields, got {count}");
+            return Err(Invalid::of("redact", &why));
+        }
+        let mut fields: Vec<Field> = Vec::new();
+        for (list, is_hashed) in [(&redaction.drop, false), (&redaction.hash, true)] {
+            for text in list {
+                if text.len() > FIELD_BYTES_MAX {
+                    let why = format!("has a field that is longer than {FIELD_BYTES_MAX} bytes");
+                    return Err(Invalid::of("redact", &why));
+                }
+                let invalid = |why: &str| {
+                    Invalid::of("redact", &format!("has an invalid field {text:?}: {why}"))
+                };
+                let path = parse_path(text).map_err(|why| invalid(&why))?;
+                if fields.iter().any(|other| other.path == path && other.is_hashed != is_hashed) {
+                    return Err(invalid("it is both dropped and hashed; remove it from one list"));
+                }
+                fields.push(Field { path, is_hashed });
+            }
+        }
+        Ok(Self(fields))
+    }
+
+    /// Returns the position of a whole document.
+    pub(super) fn root(&self) -> Position {
+        Position { candidates: self.0.iter().fold(0, |bits, _| (bits << 1) | 1), depth: 0 }
+    }
+
+    /// Returns the rule for a key of the object at `position`. If several fields match, dropping wins.
+    pub(super) fn rule(&self, position: Position, key: &str) -> Rule {
+        let mut below = Position { candidates: 0, depth: position.depth + 1 };
+        let mut is_hashed = false;
+        for (bit, field) in self.0.iter().enumerate() {
+            let matches = position.candidates & (1 << bit) != 0
+                && field.path.get(position.depth).is_some_and(|segment| match segment {
+                    Segment::Any => true,
+                    Segment::Key(name) => name == key,
+                });
+            match (matches, field.path.len() == below.depth) {
+                (false, _) => {}
+                (true, false) => below.candidates |= 1 << bit,
+                (true, true) if field.is_hashed => is_hashed = true,
+                (true, true) => return Rule::Drop,
+            }
+        }
+        if is_hashed { Rule::Hash } else { Rule::Descend(below) }
+    }
+}
+
+/// A character of a path, and whether a backslash precedes it.
+type Character = (char, bool);
+
+fn parse_path(text: &str) -> Result<Vec<Segment>, String> {
+    if text.trim_start().starts_with("$.") {
+        return Err(r"paths start without '$.'; for a key named $, write \$".to_owned());
+    }
+    let (mut characters, mut rest) = (Vec::new(), text.chars());
+    while let Some(character) = rest.next() {
+        characters.push(match character {
+            '\\' => {
+                (rest.next().ok_or(r"it ends with a backslash; for a literal one, write \\")?, true)
+            }
+            _ => (character, false),
+        });
+    }
+    characters.split(|character| *character == ('.', false)).map(parse_segment).collect()
+}
+
+fn parse_segment(characters: &[Character]) -> Result<Segment, String> {
+    let is_kept = |(character, is_escaped): &Character| *is_escaped || !character.is_whitespace();
+    let (Some(first), Some(last)) =
+        (characters.iter().position(is_kept), characters.iter().rposition(is_kept))
+    else {
+        return Err(r"it has an empty key; for a dot inside a key, write \.".to_owned());
+    };
+    let characters = &characters[first..=last];
+    if characters == [('*', false)] {
+        return Ok(Segment::Any);
+    }
+    match RESERVED.iter().find(|(reserved, _)| characters.contains(&(*reserved, false))) {
+        Some((reserved, why)) => {
+            Err(format!(r"{why}; for a literal '{reserved}', write \{reserved}"))
+        }
+        None => Ok(Segment::Key(characters.iter().map(|(character, _)| character).collect())),
+    }
+}

@@ -1,0 +1,157 @@
+//! Drops or hashes chosen fields of a sink's documents, so that their values don't leave the gateway.
+//!
+//! ```text
+//!   drop: ["ssn"], hash: ["crew.name"]
+//!   {"ssn":"123","crew":[{"name":"Ada","seat":1.10}]}  ──►  {"crew":[{"name":"<64 hex>","seat":1.10}]}
+//! ```
+//!
+//! The output depends only on the input, the fields and the key, so a redelivery has the same bytes. Input that
+//! can't be parsed is withheld. All input must already be unwrapped.
+
+mod canonical;
+mod fields;
+mod patches;
+#[cfg(test)]
+mod replay_tests;
+#[cfg(test)]
+mod tests;
+mod tree;
+
+use hmac::{Hmac, KeyInit, Mac};
+use peat_gateway_state::record::Redaction;
+use sha2::Sha256;
+use zeroize::Zeroizing;
+
+use self::fields::{Fields, Position, Rule};
+pub(crate) use self::tree::Node;
+use self::tree::{Children, Member, separate};
+use crate::sinks::Invalid;
+use crate::sinks::credentials::SecretText;
+
+/// Number of random bytes in a generated hash key.
+const GENERATED_KEY_BYTES: usize = 32;
+
+/// Validates a sink's redacted fields.
+///
+/// # Errors
+/// There are too many fields, or one is too long, is malformed, or is in both lists.
+pub fn validate(redaction: &Redaction) -> Result<(), Invalid> {
+    Fields::parse(redaction).map(drop)
+}
+
+/// Returns a random key for hashed fields, in hexadecimal. The HMAC key is this text, not the bytes that it encodes.
+///
+/// # Panics
+/// The operating system has no source of randomness.
+pub fn generate_hash_key() -> SecretText {
+    let mut bytes = Zeroizing::new([0; GENERATED_KEY_BYTES]);
+    getrandom::fill(bytes.as_mut_slice()).expect("a running node has a source of randomness");
+    SecretText::new(hex::encode(bytes.as_slice()))
+}
+
+/// Applies one sink's redaction.
+pub(crate) struct Redactor {
+    fields: Fields,
+    mac: Hmac<Sha256>,
+}
+
+impl Redactor {
+    /// Builds a redactor. Fails if the fields are invalid, or if some are hashed and there is no key.
+    pub(crate) fn new(redaction: &Redaction, key: Option<&SecretText>) -> Result<Self, Invalid> {
+        let key = key.map_or("", SecretText::expose);
+        if key.is_empty() && !redaction.hash.is_empty() {
+            let why = "is required to hash fields; set it in the sink's credentials";
+            return Err(Invalid::of("hash_key", why));
+        }
+        let mac = Hmac::new_from_slice(key.as_bytes()).expect("HMAC accepts keys of any length");
+        Ok(Self { fields: Fields::parse(redaction)?, mac })
+    }
+
+    /// Returns a redacted document, or `null` if `json` can't be parsed.
+    pub(crate) fn document(&self, json: &[u8]) -> Vec<u8> {
+        let Some(document) = Node::parse(json) else { return b"null".to_vec() };
+        let mut out = String::with_capacity(json.len());
+        self.write(&document, self.fields.root(), &mut out);
+        out.into_bytes()
+    }
+
+    /// Redacts the content of each version in a [`summary`](crate::versions::summary). Returns an empty array if
+    /// the summary can't be parsed.
+    pub(crate) fn versions(&self, summary: &str) -> String {
+        let redact = || {
+            let mut out = String::from("[");
+            for version in Node::parse(summary.as_bytes())?.items()? {
+                separate(&mut out);
+                self.write_envelope(version.members()?, &["content"], self.fields.root(), &mut out);
+            }
+            Some(out + "]")
+        };
+        redact().unwrap_or_else(|| "[]".to_owned())
+    }
+
+    /// Writes an object of the gateway's own, in which the keys in `contents` hold values from a document.
+    fn write_envelope(
+        &self,
+        members: &[Member<'_>],
+        contents: &[&str],
+        position: Position,
+        out: &mut String,
+    ) {
+        out.push('{');
+        for member in members {
+            write_key(member, out);
+            if contents.contains(&&*member.key) {
+                self.write(&member.value, position, out);
+            } else {
+                out.push_str(member.value.text);
+            }
+        }
+        out.push('}');
+    }
+
+    fn write(&self, node: &Node<'_>, position: Position, out: &mut String) {
+        match &node.children {
+            Children::Array(items) if !position.is_clear() => {
+                out.push('[');
+                for item in items {
+                    separate(out);
+                    self.write(item, position, out);
+                }
+                out.push(']');
+            }
+            Children::Object(members) if !position.is_clear() => {
+                out.push('{');
+                for member in members {
+                    match self.fields.rule(position, &member.key) {
+                        Rule::Drop => {}
+                        Rule::Hash => {
+                            write_key(member, out);
+                            self.write_hash(&member.value, out);
+                        }
+                        Rule::Descend(below) => {
+                            write_key(member, out);
+                            self.write(&member.value, below, out);
+                        }
+                    }
+                }
+                out.push('}');
+            }
+            _ => out.push_str(node.text),
+        }
+    }
+
+    /// Writes the HMAC of a string's content, or of any other value's canonical form. Null stays null.
+    fn write_hash(&self, value: &Node<'_>, out: &mut String) {
+        if value.is_null() {
+            return out.push_str(value.text);
+        }
+        let message = value.string().unwrap_or_else(|| value.canonical().into());
+        let hash = self.mac.clone().chain_update(message.as_bytes()).finalize().into_bytes();
+        out.extend(["\"", &hex::encode(hash), "\""]);
+    }
+}
+
+fn write_key(member: &Member<'_>, out: &mut String) {
+    separate(out);
+    out.extend([member.text, ":"]);
+}
