@@ -1,0 +1,218 @@
+//! One pass: reads the destination and compares it with the gateway's documents.
+//!
+//! The order of the reads makes this safe under live writes. The cursor is read first, then the destination, then
+//! the documents. If that cursor covers a document's latest event, the destination had acknowledged the event
+//! before it was read, and has received no newer one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use peat_gateway_state::ids::AppId;
+use peat_gateway_state::record::{Cursor, DifferenceKind, Document, EventKind};
+use peat_gateway_state::{ReadError, Reader, query};
+use tokio_util::sync::CancellationToken;
+
+use super::findings::{Findings, Verdict};
+use super::job::Verification;
+use super::replicas::{self, Replica, State};
+use super::{DocumentId, Error};
+use crate::content;
+
+/// Number of head records read per scan.
+const SCAN_DOCUMENTS_MAX: usize = 1000;
+
+/// How far delivery had progressed in some view.
+pub(super) struct Delivered {
+    pub(super) cursor: Cursor,
+    /// The documents that have dead letters.
+    pub(super) blocked: BTreeSet<DocumentId>,
+}
+
+impl Delivered {
+    /// Whether the destination has acknowledged a document's latest event.
+    pub(super) fn covers(&self, head: &Document) -> bool {
+        let sequence = head.sequence.unwrap_or(0);
+        sequence <= self.cursor.acknowledged
+            || self.cursor.ahead.iter().any(|(first, last)| (*first..=*last).contains(&sequence))
+    }
+}
+
+impl Verification {
+    /// Compares the documents in `only`, or all of them, and adds the verdicts to `findings`.
+    pub(super) async fn compare(
+        self: &Arc<Self>,
+        only: Option<BTreeSet<DocumentId>>,
+        findings: &mut Findings,
+    ) -> Result<(), Error> {
+        let (before, formations) =
+            self.read(|this, view| Ok((this.delivered(view)?, this.formations(view)?))).await?;
+        let only = only.map(Arc::new);
+        let (this, wanted) = (Arc::clone(self), only.clone());
+        let is_wanted = move |id: &DocumentId| {
+            wanted.as_ref().map_or_else(|| this.selects(id), |only| only.contains(id))
+        };
+        let replicas = replicas::read(&*self.opened.destination, &formations, is_wanted).await?;
+
+        // Dropping this future doesn't stop a blocking thread.
+        let stop = CancellationToken::new();
+        let _stop_on_drop = stop.clone().drop_guard();
+        let verdicts = self.read(move |this, view| {
+            let now = this.delivered(view)?;
+            let mut pass =
+                Pass { job: this, view, before, now, replicas, stop, verdicts: Vec::new() };
+            match only {
+                Some(only) => only.iter().try_for_each(|id| pass.look_up(id.clone()))?,
+                None => pass.scan(&formations)?,
+            }
+            Ok(pass.verdicts)
+        });
+        for (id, verdict) in verdicts.await? {
+            findings.record(id, verdict);
+        }
+        Ok(())
+    }
+
+    /// Reads the sink's progress. Fails if the sink was changed or deleted since the job started.
+    pub(super) fn delivered(&self, view: &dyn Reader) -> Result<Delivered, Error> {
+        let (org, id) = (&self.sink.org_id, &self.sink.sink_id);
+        if query::sink(view, org, id)?.ok_or(Error::Deleted)?.revision != self.sink.revision {
+            return Err(Error::Changed);
+        }
+        let letters = query::dead_letters(view, org, id, None, usize::MAX)?;
+        Ok(Delivered {
+            cursor: query::cursor(view, org, id)?.unwrap_or_default(),
+            blocked: letters.into_iter().map(|letter| (letter.app_id, letter.document)).collect(),
+        })
+    }
+
+    fn formations(&self, view: &dyn Reader) -> Result<Vec<AppId>, ReadError> {
+        let selected = &self.sink.filter.app_ids;
+        let all = query::formations(view, &self.sink.org_id, None, usize::MAX)?.into_iter();
+        Ok(all
+            .map(|one| one.app_id)
+            .filter(|app| selected.is_empty() || selected.contains(app))
+            .collect())
+    }
+
+    fn selects(&self, (app, key): &DocumentId) -> bool {
+        self.sink.filter.matches(app, key, EventKind::Snapshot)
+    }
+}
+
+struct Pass<'p> {
+    job: &'p Verification,
+    view: &'p dyn Reader,
+    /// The progress before the destination was read.
+    before: Delivered,
+    /// The progress in `view`.
+    now: Delivered,
+    /// The destination's documents that haven't been compared yet.
+    replicas: BTreeMap<DocumentId, Replica>,
+    stop: CancellationToken,
+    verdicts: Vec<(DocumentId, Verdict)>,
+}
+
+impl Pass<'_> {
+    /// Compares all of the gateway's documents, then those that only the destination has.
+    fn scan(&mut self, formations: &[AppId]) -> Result<(), Error> {
+        for app in formations {
+            let mut after = None;
+            loop {
+                let (formation, mut page) = ((&self.job.sink.org_id, app), Vec::new());
+                query::scan_documents(
+                    self.view,
+                    formation,
+                    "",
+                    after.as_ref(),
+                    &mut |key, head| {
+                        page.push(((app.clone(), key), head));
+                        page.len() < SCAN_DOCUMENTS_MAX
+                    },
+                )?;
+                let Some(((_, last), _)) = page.last() else { break };
+                after = Some(last.clone());
+                for (id, head) in page {
+                    if self.job.selects(&id) {
+                        self.add(id, Some(&head))?;
+                        self.job.reporter.compared.fetch_add(1, Ordering::Relaxed);
+                    }
+                }
+            }
+        }
+        let unknown: Vec<DocumentId> = self.replicas.keys().cloned().collect();
+        unknown.into_iter().try_for_each(|id| self.look_up(id))
+    }
+
+    fn look_up(&mut self, id: DocumentId) -> Result<(), Error> {
+        let org = &self.job.sink.org_id;
+        // Deleting a formation sends no tombstones, so its documents are expected to stay in the destination.
+        if query::formation(self.view, org, &id.0)?.is_none() {
+            self.verdicts.push((id, Verdict::Ignored));
+            return Ok(());
+        }
+        let head = query::document(self.view, org, &id.0, &id.1)?;
+        self.add(id, head.as_ref())
+    }
+
+    fn add(&mut self, id: DocumentId, head: Option<&Document>) -> Result<(), Error> {
+        if self.stop.is_cancelled() {
+            return Err(Error::Stopped);
+        }
+        let replica = self.replicas.remove(&id).filter(|replica| replica.state != State::Deleted);
+        let verdict = self.verdict(&id, head, replica.as_ref())?;
+        self.verdicts.push((id, verdict));
+        Ok(())
+    }
+
+    fn verdict(
+        &self,
+        id: &DocumentId,
+        head: Option<&Document>,
+        replica: Option<&Replica>,
+    ) -> Result<Verdict, ReadError> {
+        let live = head.filter(|head| !head.deleted);
+        let kind = match (live, replica) {
+            (Some(_), None) => DifferenceKind::Missing,
+            (None, Some(_)) => DifferenceKind::Extra,
+            _ => DifferenceKind::Different,
+        };
+        if self.now.blocked.contains(id) {
+            return Ok(Verdict::Blocked(kind));
+        }
+        // In a new round, the sink was rewound and the earlier cursor no longer describes the destination.
+        if self.before.cursor.round != self.now.cursor.round
+            || self.before.blocked.contains(id)
+            || head.is_some_and(|head| !self.before.covers(head))
+        {
+            return Ok(Verdict::Skipped);
+        }
+        let is_equal = match (live, replica) {
+            (None, None) if head.is_none() => return Ok(Verdict::Ignored),
+            (None, None) => true,
+            (Some(head), Some(replica)) => self.is_equal(id, head, replica)?,
+            _ => false,
+        };
+        let sequence = head.and_then(|head| head.sequence);
+        Ok(if is_equal { Verdict::Equal } else { Verdict::Differs { kind, sequence } })
+    }
+
+    fn is_equal(
+        &self,
+        (app, key): &DocumentId,
+        head: &Document,
+        replica: &Replica,
+    ) -> Result<bool, ReadError> {
+        let State::Content(found) = replica.state else { return Ok(replica.has_all_changes(head)) };
+        let Verification { sink, opened, .. } = self.job;
+        let Some(snapshot) = content::document(self.view, &sink.org_id, app, key)? else {
+            return Ok(false);
+        };
+        let expected = opened.renderer.prepare(&snapshot).event.patches;
+        // A log returns events as they were sent, so the stored form is only the second candidate.
+        Ok(replicas::digest(&expected) == Some(found) || {
+            let text = String::from_utf8_lossy(&expected).into_owned();
+            replicas::digest(opened.destination.storable(text).as_bytes()) == Some(found)
+        })
+    }
+}

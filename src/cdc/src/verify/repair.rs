@@ -1,0 +1,147 @@
+//! Delivers the current state of the documents that differ.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peat_gateway_host::clock::unix_ms;
+use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::query::{self, JournaledEvent};
+use peat_gateway_state::record::{EventKind, JournalEvent, Provenance, event_id};
+use peat_gateway_state::{ReadError, Reader};
+use sha2::{Digest, Sha256};
+
+use super::findings::Findings;
+use super::job::Verification;
+use super::{DocumentId, Error};
+use crate::content;
+use crate::sinks::{Delivery, FailureClass};
+
+/// Maximum number of documents per batch, which limits how long regular delivery waits.
+const BATCH_DOCUMENTS_MAX: usize = 256;
+/// Timeout for the worker's in-flight deliveries to finish, after which the job fails.
+const GATE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The event that repairs one document.
+struct Repair {
+    id: DocumentId,
+    /// The sequence at which the document was compared; `None` if the gateway didn't have it.
+    sequence: Option<u64>,
+    delivery: Delivery,
+}
+
+impl Verification {
+    /// Delivers a snapshot or tombstone of each document that differs and hasn't changed since it was compared.
+    pub(super) async fn repair(self: &Arc<Self>, findings: &mut Findings) -> Result<(), Error> {
+        let mut queue = VecDeque::from(findings.repairable());
+        while !queue.is_empty() {
+            let batch;
+            (batch, queue) = self
+                .read(move |this, view| Ok((this.next_batch(view, &mut queue)?, queue)))
+                .await?;
+            let mut batches = vec![batch];
+            while let Some(batch) = batches.pop() {
+                let (mut sent, rejection) = self.deliver(batch).await?;
+                if rejection.is_some() && sent.len() > 1 {
+                    // Bisect, so that one rejected document doesn't prevent the repair of the others.
+                    batches.extend([sent.split_off(sent.len() / 2), sent]);
+                    continue;
+                }
+                sent.iter().for_each(|repair| findings.record_attempt(&repair.id));
+                findings.rejection = findings.rejection.take().or(rejection);
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes documents from the queue and renders them, up to the destination's limits.
+    fn next_batch(
+        &self,
+        view: &dyn Reader,
+        queue: &mut VecDeque<(DocumentId, Option<u64>)>,
+    ) -> Result<Vec<Repair>, ReadError> {
+        let limits = self.opened.destination.limits();
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while batch.len() < limits.batch_events.clamp(1, BATCH_DOCUMENTS_MAX)
+            && let Some((id, sequence)) = queue.pop_front()
+        {
+            let current = content::document(view, &self.sink.org_id, &id.0, &id.1)?;
+            let event = current.unwrap_or_else(|| self.tombstone(&id));
+            let delivery = self.opened.renderer.delivery(&event, true);
+            bytes += delivery.body.len();
+            if bytes > limits.batch_bytes && !batch.is_empty() {
+                queue.push_front((id, sequence));
+                break;
+            }
+            batch.push(Repair { id, sequence, delivery });
+        }
+        Ok(batch)
+    }
+
+    /// Delivers the repairs that are still current. Returns them, and the reason if they were rejected.
+    async fn deliver(
+        self: &Arc<Self>,
+        batch: Vec<Repair>,
+    ) -> Result<(Vec<Repair>, Option<String>), Error> {
+        // The report is fenced, so a deposed leader stops here instead of writing from its stale state.
+        self.reporter.confirm_leadership().await?;
+        let closing = tokio::time::timeout(GATE_TIMEOUT, self.gates.close(&self.sink));
+        let gate = closing.await.map_err(|_| Error::Busy)?;
+        let batch = self.read(move |this, view| this.still_current(view, batch)).await?;
+        if batch.is_empty() {
+            return Ok((batch, None));
+        }
+        let deliveries: Vec<Delivery> =
+            batch.iter().map(|repair| repair.delivery.clone()).collect();
+        let destination = Arc::clone(&self.opened.destination);
+        // A separate task keeps the gate closed until the write has finished, even if the job is canceled.
+        let writing = tokio::spawn(async move {
+            let _gate = gate;
+            destination.deliver(&deliveries).await
+        });
+        match writing.await? {
+            Ok(_) => Ok((batch, None)),
+            Err(failure) if failure.class == FailureClass::Rejected => {
+                Ok((batch, Some(failure.reason)))
+            }
+            Err(failure) => Err(Error::Repair(failure)),
+        }
+    }
+
+    /// Drops the repairs of documents that have an event which the worker may deliver, or has delivered since.
+    fn still_current(&self, view: &dyn Reader, batch: Vec<Repair>) -> Result<Vec<Repair>, Error> {
+        let delivered = self.delivered(view)?;
+        let mut current = Vec::new();
+        for repair in batch {
+            let head = query::document(view, &self.sink.org_id, &repair.id.0, &repair.id.1)?;
+            if head.as_ref().and_then(|head| head.sequence) == repair.sequence
+                && head.is_none_or(|head| delivered.covers(&head))
+                && !delivered.blocked.contains(&repair.id)
+            {
+                current.push(repair);
+            }
+        }
+        Ok(current)
+    }
+
+    /// Returns a tombstone for a document that the gateway doesn't have.
+    fn tombstone(&self, (app, key): &DocumentId) -> JournaledEvent {
+        // The ID is unique, so that consumers don't discard the event as a duplicate of an earlier repair.
+        let change_hash = Hash32(Sha256::digest(ulid::Ulid::generate().to_bytes()).into());
+        let event = JournalEvent {
+            event_id: event_id(&self.sink.org_id, app, key, EventKind::Tombstone, &change_hash),
+            app_id: app.clone(),
+            document: key.clone(),
+            kind: EventKind::Tombstone,
+            change_hash,
+            document_sequence: 0,
+            observed_at: unix_ms(),
+            actor: String::new(),
+            patches: b"[]".to_vec(),
+            provenance: Some(Provenance::default()),
+            wrapping: None,
+            images: None,
+        };
+        JournaledEvent { sequence: 0, event }
+    }
+}
