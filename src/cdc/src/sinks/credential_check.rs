@@ -8,8 +8,11 @@ use super::{Invalid, Kind};
 
 /// Maximum size of one credential, in bytes.
 const CREDENTIAL_BYTES_MAX: usize = 8 << 10;
-/// Maximum size of a PEM value, in bytes.
+/// Maximum size of a client's certificate chain or key, in bytes.
 const PEM_BYTES_MAX: usize = 64 << 10;
+/// Maximum size of a CA bundle, in bytes. Operating systems and cloud providers ship bundles of up to about
+/// 230 KiB. With the other credentials, it must fit in a request body and in a command, which have 1 MiB each.
+const CA_BYTES_MAX: usize = 512 << 10;
 
 /// Validates the credentials for a sink type, and trims the whitespace that editors and shells leave around
 /// secrets.
@@ -22,6 +25,7 @@ pub fn validate_credentials(
         &mut credentials.user,
         &mut credentials.password,
         &mut credentials.token,
+        &mut credentials.hash_key,
     ];
     let texts = texts.into_iter().flatten().chain(credentials.headers.values_mut());
     for text in texts.chain(&mut credentials.signing_secrets) {
@@ -29,10 +33,12 @@ pub fn validate_credentials(
     }
     for (field, text) in credentials.fields() {
         let bytes_max = match TLS_FIELDS.contains(&field) {
+            true if kind.accepts_certificates() && field == "ca" => CA_BYTES_MAX,
             true if kind.accepts_certificates() => PEM_BYTES_MAX,
             true => {
                 return Err(Invalid::of(field, "is set, but TLS is not enabled for this sink"));
             }
+            false if field == "hash_key" => CREDENTIAL_BYTES_MAX,
             false if kind.credential_fields().contains(&field) => CREDENTIAL_BYTES_MAX,
             false => return Err(Invalid::of(field, "is not supported by this sink type")),
         };
