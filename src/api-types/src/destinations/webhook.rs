@@ -7,7 +7,8 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WebhookSink {
-    /// Absolute `http` or `https` URL.
+    /// Absolute `http` or `https` URL. A user and password in it are moved to the credentials, and sent with Basic
+    /// authentication.
     pub url: String,
     /// Payload format. Defaults to `plain`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -9,11 +9,39 @@ use super::Invalid;
 use super::credentials::{SecretText, SinkCredentials};
 
 /// Parses an absolute URL that has one of these schemes, a host, and no password.
-pub(super) fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
+fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
+    // An unencoded `/`, `?` or `#` in a password ends the host early, and the result may still be a valid URL.
+    // Only HTTP has a legitimate use for `@` in a path or in a parameter's name.
+    let has_stray_at = |url: Url| {
+        let names = url.query().into_iter().flat_map(|query| query.split('&'));
+        let names = names.filter_map(|pair| pair.split('=').next());
+        let mut parts = names.chain([url.path()]).chain(url.fragment());
+        url.has_host() && !url.is_special() && parts.any(|part| part.contains('@'))
+    };
+    // If the password begins with such a character, the user looks like a host with an empty port.
+    let rest = text.split_once("://").map_or("", |(_, rest)| rest);
+    let has_empty_port = rest
+        .split_once(['/', '?', '#'])
+        .is_some_and(|(host, after)| host.ends_with(':') && after.contains('@'));
+    if has_empty_port || Url::parse(text).is_ok_and(has_stray_at) {
+        return Err(malformed("has an '@' after the host"));
+    }
+    parse_stored(text, schemes)
+}
+
+/// Like [`parse_with_user`], for a URL whose password has already been removed, so that any `@` is intended.
+pub(super) fn parse_stored(text: &str, schemes: &[&str]) -> Result<Url, Invalid> {
     check_length(text)?;
-    let url = Url::parse(text).map_err(|error| invalid(&format!("must be absolute: {error}")))?;
+    let url = Url::parse(text).map_err(|error| {
+        // A list of servers that is split at a comma in a password has a piece with no `@`.
+        match text.contains("://") || text.contains('@') {
+            true => malformed(&format!("is invalid: {error}")),
+            false => invalid(&format!("must be absolute: {error}")),
+        }
+    })?;
     if !schemes.contains(&url.scheme()) {
-        return Err(invalid(&format!("must begin with {}://", schemes.join(":// or "))));
+        let why = format!("must begin with {}://", schemes.join(":// or "));
+        return Err(if text.contains('@') { malformed(&why) } else { invalid(&why) });
     }
     // A percent-encoded host would be the path of a socket on the gateway's own machine.
     if url.host_str().is_none_or(|host| host.is_empty() || host.contains(['%', ','])) {
@@ -21,6 +49,7 @@ pub(super) fn parse_with_user(text: &str, schemes: &[&str]) -> Result<Url, Inval
     }
     match (url.password(), url.fragment()) {
         (Some(_), _) => Err(credentials_in_url()),
+        (_, Some(_)) if text.contains('@') => Err(malformed("must not have a fragment")),
         (_, Some(_)) => Err(invalid("must not have a fragment")),
         (None, None) => Ok(url),
     }
@@ -40,22 +69,21 @@ pub(super) fn check_length(text: &str) -> Result<(), Invalid> {
     }
 }
 
-/// Returns a URL without its password, which is moved to the credentials unless they already have one.
-pub(super) fn without_password(text: &str, credentials: &mut Option<SinkCredentials>) -> String {
-    if let Ok(mut url) = Url::parse(trim(text))
-        && let Some(password) = url.password().map(decoded).map(SecretText::new)
-        && url.set_password(None).is_ok()
+/// Returns a URL without its user and password. Each is moved to the credentials unless they already have one.
+pub(super) fn without_login(text: &str, credentials: &mut Option<SinkCredentials>) -> String {
+    let text = trim(text);
+    let Ok(mut url) = Url::parse(text) else { return text.to_owned() };
+    let [user, password] = [url.username(), url.password().unwrap_or_default()]
+        .map(|part| (!part.is_empty()).then(|| SecretText::new(decoded(part))));
+    if (user.is_none() && password.is_none())
+        || url.set_password(None).and_then(|()| url.set_username("")).is_err()
     {
-        credentials.get_or_insert_default().password.get_or_insert(password);
-        return url.into();
+        return text.to_owned();
     }
-    trim(text).to_owned()
-}
-
-/// Returns the user from the credentials, falling back to the one in the URL.
-pub(super) fn user(url: &Url, credentials: &SinkCredentials) -> Option<String> {
-    let explicit = credentials.user.as_ref().map(|user| user.expose().to_owned());
-    explicit.or_else(|| Some(decoded(url.username())).filter(|user| !user.is_empty()))
+    let credentials = credentials.get_or_insert_default();
+    credentials.user = credentials.user.take().or(user);
+    credentials.password = credentials.password.take().or(password);
+    url.into()
 }
 
 /// Percent-decodes a part of a URL.
@@ -81,7 +109,17 @@ pub(super) fn invalid(predicate: &str) -> Invalid {
     Invalid::new("url", format!("the URL {predicate}"))
 }
 
+/// Builds an error for a syntax problem that an unencoded password may have caused.
+pub(super) fn malformed(predicate: &str) -> Invalid {
+    invalid(&format!(
+        "{predicate}; if it has a password with special characters, percent-encode them (/ as %2F, ? as %3F, \
+         # as %23, @ as %40, a comma as %2C, & as %26, % as %25) or put the password in the credentials"
+    ))
+}
+
 /// Builds the error for credentials in a URL, which is stored and displayed in plaintext.
-fn credentials_in_url() -> Invalid {
-    invalid("must not contain credentials; use the credentials field")
+pub(super) fn credentials_in_url() -> Invalid {
+    invalid(
+        "must not contain credentials; put the user and password, or the token, in the credentials field",
+    )
 }

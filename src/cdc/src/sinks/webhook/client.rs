@@ -51,6 +51,7 @@ struct WebhookDestination {
     url: Url,
     settings: WebhookSink,
     org: OrgId,
+    /// The secrets to mask in responses.
     credentials: SinkCredentials,
     signing_keys: Vec<Zeroizing<Vec<u8>>>,
     /// The headers that are sent with every request.
@@ -68,7 +69,7 @@ impl Open for WebhookSink {
             url,
             settings: self.clone(),
             org: context.org.clone(),
-            credentials: context.credentials.clone(),
+            credentials: headers::for_redaction(context.credentials),
             signing_keys: signature::keys(context.credentials)?,
             headers,
             allow_private: context.node.webhook_allow_private,
@@ -189,7 +190,12 @@ async fn classify_response(
     let excerpt: String = text.chars().take(EXCERPT_CHARACTERS).collect();
     let reason = format!("the endpoint returned {status}{hint}: {excerpt:?}");
     let headers = Some(response_headers::sanitize(response.headers(), credentials));
-    Err(Failure { class, reason, status: Some(status.as_u16()), headers, retry_after })
+    Err(Failure {
+        status: Some(status.as_u16()),
+        headers,
+        retry_after,
+        ..Failure::new(class, reason)
+    })
 }
 
 /// Reads at most [`RESPONSE_BYTES_MAX`] of the body within `time`. An unfinished body doesn't

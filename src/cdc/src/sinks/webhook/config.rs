@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::{WebhookFormat, WebhookSink};
-use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_net::public::is_public;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 
@@ -23,8 +22,9 @@ impl Kind for WebhookSink {
         if has_options { DELIVERY_FROM } else { FIRST_VERSION }
     }
 
-    fn normalize(&mut self, _: &mut Option<SinkCredentials>) {
-        self.url = trim(&self.url).to_owned();
+    fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
+        // The user moves too, because some endpoints take an API key in its place.
+        self.url = server_url::without_login(&self.url, credentials);
     }
 
     fn check(&self, node: &NodeSettings) -> Result<(), Invalid> {
@@ -52,7 +52,7 @@ impl Kind for WebhookSink {
     }
 
     fn credential_fields(&self) -> &'static [&'static str] {
-        &["signing_secret", "bearer_token", "headers"]
+        &["signing_secret", "bearer_token", "user", "password", "headers"]
     }
 
     fn accepts_certificates(&self) -> bool {

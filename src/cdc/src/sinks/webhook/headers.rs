@@ -1,9 +1,11 @@
 //! Builds the request headers specified in a webhook's credentials.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 
 use crate::sinks::Invalid;
-use crate::sinks::credentials::SinkCredentials;
+use crate::sinks::credentials::{SecretText, SinkCredentials};
 
 /// Maximum number of custom headers per webhook.
 const HEADERS_MAX: usize = 16;
@@ -24,19 +26,18 @@ const RESERVED_HEADERS: &[&str] = &[
     "webhook-timestamp",
 ];
 
-/// Returns the custom headers and the `Authorization` header for the bearer token.
+/// Returns the custom headers and the `Authorization` header for the bearer token or the user.
 pub(super) fn of(credentials: &SinkCredentials) -> Result<HeaderMap, Invalid> {
     let invalid = |predicate: &str| Invalid::of("headers", predicate);
     if credentials.headers.len() > HEADERS_MAX {
         return Err(invalid(&format!("must have at most {HEADERS_MAX} entries")));
     }
+    check_one_authorization(credentials)?;
     let mut headers = HeaderMap::new();
     for (name, value) in &credentials.headers {
         let name: HeaderName =
             name.parse().map_err(|_| invalid("must have valid HTTP header names"))?;
-        if RESERVED_HEADERS.contains(&name.as_str())
-            || (name == AUTHORIZATION && credentials.bearer_token.is_some())
-        {
+        if RESERVED_HEADERS.contains(&name.as_str()) {
             return Err(invalid(&format!("must not include '{name}', which the gateway sets")));
         }
         headers.insert(
@@ -54,7 +55,55 @@ pub(super) fn of(credentials: &SinkCredentials) -> Result<HeaderMap, Invalid> {
             })?,
         );
     }
+    if credentials.user.as_ref().is_some_and(|user| user.expose().contains(':')) {
+        return Err(Invalid::of(
+            "user",
+            "must not contain ':', which ends it in Basic authentication",
+        ));
+    }
+    let basic = basic_token(credentials);
+    if let Some(value) = basic.and_then(|token| secret_value(&format!("Basic {}", token.expose())))
+    {
+        headers.insert(AUTHORIZATION, value);
+    }
     Ok(headers)
+}
+
+/// Returns credentials whose [`SinkCredentials::redact`] also masks the forms that Basic authentication sends.
+pub(super) fn for_redaction(credentials: &SinkCredentials) -> SinkCredentials {
+    let mut secrets = credentials.clone();
+    secrets.token = basic_token(credentials);
+    // A user without a password is an API key.
+    secrets.password = secrets.password.or_else(|| credentials.user.clone());
+    secrets
+}
+
+/// Returns the token for Basic authentication (RFC 7617). Either the user or the password may be missing.
+fn basic_token(credentials: &SinkCredentials) -> Option<SecretText> {
+    let parts = [&credentials.user, &credentials.password];
+    let login = parts.map(|part| part.as_ref().map_or("", SecretText::expose));
+    parts
+        .iter()
+        .any(|part| part.is_some())
+        .then(|| SecretText::new(STANDARD.encode(login.join(":"))))
+}
+
+/// Rejects credentials that specify the `Authorization` header more than once.
+fn check_one_authorization(credentials: &SinkCredentials) -> Result<(), Invalid> {
+    let has_header =
+        credentials.headers.keys().any(|name| name.eq_ignore_ascii_case("authorization"));
+    let has_login = credentials.user.is_some() || credentials.password.is_some();
+    let login = "a user and password (in the credentials or in the URL)";
+    let (field, other) = match (has_header, credentials.bearer_token.is_some(), has_login) {
+        (true, true, _) => ("headers", "bearer_token"),
+        (true, _, true) => ("headers", login),
+        (_, true, true) => ("bearer_token", login),
+        _ => return Ok(()),
+    };
+    Err(Invalid::of(
+        field,
+        &format!("and {other} both set the 'authorization' header; remove one of them"),
+    ))
 }
 
 /// Strips the `Bearer` scheme if present, because users often paste the whole header value.
