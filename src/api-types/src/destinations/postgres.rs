@@ -7,8 +7,8 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PostgresSink {
-    /// `postgres://user@host[:port]/database`, with `?sslmode=verify-full` for TLS. A password in the URL is
-    /// moved to the credentials.
+    /// A connection string as for `psql`: `postgres://user@host[:port][,…]/database[?sslmode=verify-full&…]`, or
+    /// `key=value` pairs. A password in it is moved to the credentials.
     pub url: String,
     /// The schema that contains the tables: lowercase letters, digits and `_`. Defaults to `peat`.
     #[serde(default = "default_schema")]

@@ -1,5 +1,6 @@
 //! Tests of sink settings validation. They don't need a server.
 
+use peat_gateway_state::command::DELIVERY_FROM;
 use peat_gateway_state::record::SinkKind;
 use serde_json::{Value, json};
 
@@ -139,6 +140,7 @@ fn credentials_are_reused_only_for_the_same_servers() {
         (kafka("b:1", true, "PLAIN"), kafka("a:1,b:1", true, "PLAIN")),
         (redis("redis://a/1"), redis("redis://a")),
         (postgres("postgres://a/new"), postgres("postgres://a/old")),
+        (postgres("host=B connect_timeout=5"), postgres("postgres://a,b:5432/d")),
     ] {
         assert!(stays_with_server(&new, &old), "{new:?} {old:?}");
     }
@@ -157,6 +159,16 @@ fn credentials_are_reused_only_for_the_same_servers() {
         (redis("redis://b"), redis("redis://a")),
         (postgres("postgres://b/d"), postgres("postgres://a/d")),
         (postgres("postgres://a/d"), postgres("postgres://a/d?sslmode=require")),
+        (postgres("postgres://a,b/d"), postgres("postgres://a/d")),
+        (postgres("postgres://a/d?host=b"), postgres("postgres://a/d")),
+        (postgres("postgres://a/d?port=1"), postgres("postgres://a/d")),
+        (postgres("postgres://a/d?hostaddr=192.0.2.1"), postgres("postgres://a/d")),
+        (postgres("host=a sslmode=require"), postgres("host=a sslmode=verify-ca")),
+        (postgres("host=a"), postgres("host=a channel_binding=require")),
+        (
+            postgres("host=a sslmode=verify-full sslrootcert=system"),
+            postgres("host=a sslmode=verify-full"),
+        ),
     ] {
         assert!(!stays_with_server(&new, &old), "{new:?} {old:?}");
     }
@@ -166,6 +178,14 @@ fn credentials_are_reused_only_for_the_same_servers() {
 fn settings_are_normalized_and_a_password_in_a_url_moves_to_the_credentials() {
     for (given, stored, password) in [
         (postgres(" postgres://u:p%40ss@a/d\r\n"), postgres("postgres://u@a/d"), Some("p@ss")),
+        (postgres("postgres://u:p@s#,?@a/d"), postgres("postgres://u@a/d"), Some("p@s#,?")),
+        (postgres("postgres://u:old@a/d?password=new"), postgres("postgres://u@a/d"), Some("new")),
+        (
+            postgres(r"host=a,::1 port=1 user=u@x password = 'p \'s' options='-c a=b'"),
+            postgres("postgres://u%40x@a:1,[::1]:1/?options=-c%20a%3Db"),
+            Some("p 's"),
+        ),
+        (webhook("https://u:p%2F@a.example/"), webhook("https://a.example/"), Some("p/")),
         (redis("redis://:pass@a:1"), redis("redis://a:1"), Some("pass")),
         (kafka("a:1; b:1,", false, "plain"), kafka("a:1,b:1", false, "PLAIN"), None),
         (webhook("https://a.example/ "), webhook("https://a.example/"), None),
@@ -177,5 +197,53 @@ fn settings_are_normalized_and_a_password_in_a_url_moves_to_the_credentials() {
             credentials.unwrap_or_default().password.as_ref().map(|text| text.expose()),
             password
         );
+    }
+}
+
+#[test]
+fn urls_with_files_or_unencoded_passwords_are_rejected_with_a_remedy() {
+    let nats = |url: &str| SinkKind::Nats { url: url.to_owned(), subject_prefix: "cdc".to_owned() };
+    for (given, remedy) in [
+        (postgres("postgres://u@a/d?sslrootcert=ca.pem"), "--server-ca"),
+        (postgres("host=a sslkey=client.key"), "--client-key"),
+        (postgres("host=a sslpassword=s3cret"), "decrypt"),
+        (postgres("host=a passfile=passwords"), "in the URL"),
+        (postgres("dbname=d"), "host=localhost"),
+        (postgres("host=a sslrootcert=system sslmode=require"), "verify-full"),
+        (postgres("host=a password=x s3cret"), "quotes"),
+        (postgres("postgres://u:1/s3cret@a/d"), "percent-encode"),
+        (postgres("postgres://u:x@y/s3cret@a/d"), "percent-encode"),
+        (postgres("postgres://u@a/d?password=x&s3cret=y"), "percent-encode"),
+        (postgres("postgres://a?password=s3cret@x"), "percent-encode"),
+        (nats("nats://u:s3cret#x@a"), "percent-encode"),
+        (nats("nats://u:1/s3cret@a"), "percent-encode"),
+        (nats("nats://u:1?s3cret@a"), "percent-encode"),
+        (webhook("https://u:/s3cret@a.example/"), "percent-encode"),
+    ] {
+        let mut settings = SinkType::read(&given).unwrap();
+        settings.kind_mut().normalize(&mut None);
+        let why = settings.check(&NodeSettings::default()).unwrap_err().why;
+        assert!(why.contains(remedy) && !why.contains("s3cret"), "{given:?}: {why}");
+    }
+}
+
+#[test]
+fn postgres_urls_keep_the_meaning_that_they_were_saved_with() {
+    let verified = "postgres://u@a/d?sslmode=verify-full";
+    for (saved, today) in [
+        ("postgres://u@a/d?sslmode=require", verified),
+        ("postgres://u@a/d?sslmode=VERIFY-CA", verified),
+        (verified, verified),
+        ("postgresql://u@[::1]:1/d", "postgresql://u@[::1]:1/d"),
+        ("postgres://u@a:1/d@x", "postgres://u@a:1/d%40x"),
+    ] {
+        let (kind, settings) = ("Postgres".to_owned(), json!({ "url": saved }).to_string());
+        let stored = SinkKind::Described { kind, settings, version: DELIVERY_FROM };
+        assert_eq!(SinkType::to_json(&stored)["Postgres"]["url"], today);
+        assert_eq!(SinkType::read(&stored).unwrap().kind().version(), DELIVERY_FROM);
+    }
+    for url in ["postgres://u@a/d?sslmode=require", "postgres://u@a,b/d", "host=a"] {
+        assert_eq!(SinkType::to_json(&postgres(url))["Postgres"]["url"], url);
+        assert_eq!(SinkType::read(&postgres(url)).unwrap().kind().version(), 8);
     }
 }

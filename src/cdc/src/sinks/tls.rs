@@ -69,6 +69,11 @@ impl Tls {
         settings
     }
 
+    /// Returns the certificates of the CA bundle.
+    pub(super) fn ca_bundle(&self) -> Option<&[CertificateDer<'static>]> {
+        self.ca_bundle.as_deref()
+    }
+
     /// Returns the CA bundle as strict PEM.
     pub(super) fn ca_bundle_pem(&self) -> Option<String> {
         self.ca_bundle.as_deref().map(chain_pem)

@@ -1,17 +1,39 @@
 //! The Postgres sink: one table of events and one of current document content.
 //!
 //! ```text
-//!  BEGIN ─► lock the sink's row in `positions` ─► events above it ─► their documents ─► the new position ─► COMMIT
+//!  BEGIN ─► lock the organization ─► compare with the checkpoint ─► events ─► documents ─► the position ─► COMMIT
 //! ```
 //!
-//! The position advances in the same transaction that writes the events, so events that a new leader
-//! redelivers aren't stored twice. A document's row is written from the cluster's copy rather than built from
+//! The primary key of `events` discards redeliveries, and a row of `documents` never takes older content. The position
+//! serves only to notice that the database has lost something (`monitor`). A document's row is never built from
 //! patches, so it is complete even if the sink was created after the document.
 
 #[cfg(feature = "postgres")]
+mod checkpoint;
+#[cfg(feature = "postgres")]
 mod client;
 mod config;
+mod connection_string;
+#[cfg(feature = "postgres")]
+mod connector;
+#[cfg(feature = "postgres")]
+mod documents;
+#[cfg(feature = "postgres")]
+mod monitor;
+mod parameters;
+#[cfg(feature = "postgres")]
+mod positions;
+#[cfg(feature = "postgres")]
+mod read_back;
+#[cfg(feature = "postgres")]
+mod sql;
 #[cfg(feature = "postgres")]
 mod tables;
+#[cfg(feature = "postgres")]
+mod takeover;
+#[cfg(feature = "postgres")]
+mod text;
+#[cfg(feature = "postgres")]
+mod verifier;
 
-pub(crate) use config::PostgresSink;
+pub(crate) use config::{PostgresSink, upgraded};
