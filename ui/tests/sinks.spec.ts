@@ -1,9 +1,11 @@
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { type Cluster, end, eventually, freePort } from './support/cluster';
 import { inspect } from './support/looks';
 import { expect, needs, test } from './support/test';
+import type { User } from './support/user';
 
 interface Destination {
   kind: string;
@@ -68,6 +70,20 @@ async function startServer(host: Cluster, { kind, settings = '' }: Destination) 
   return { server, address: `127.0.0.1:${port}` };
 }
 
+/** Damages a Postgres destination in two ways, and follows the manual and the automatic repair. */
+async function repairPostgres(user: User, address: string) {
+  const sql = (statement: string) =>
+    execFileSync('psql', [`postgres://postgres@${address}/postgres`, '-Xqc', statement], { stdio: 'pipe' });
+  sql("DELETE FROM changes.documents WHERE document_id LIKE 'sensors:%'");
+  await user.act('Verify…');
+  await user.sees('missing from the destination');
+  await user.act('Verify…', { 'Repair differences': 'on' });
+  await user.sees(/[1-9]\d* repaired, 0 skipped/);
+  sql('DROP SCHEMA changes CASCADE');
+  await user.sees('An automatic repair started');
+  await inspect(user, 'verification');
+}
+
 for (const destination of DESTINATIONS) {
   const { kind, typed, stored } = destination;
   test(`a ${kind} sink is tested and created in the form, delivers events, and is renamed`, async ({
@@ -96,13 +112,61 @@ for (const destination of DESTINATIONS) {
       }),
     );
     await user.act('Edit…', { Name: 'renamed' });
-    expect(await site.api('GET', sink)).toMatchObject({ name: 'renamed', sink_type: { [kind]: stored } });
+    expect(await site.api('GET', sink)).toMatchObject({
+      name: 'renamed',
+      payload: 'state',
+      sink_type: { [kind]: stored },
+    });
     await user.click('Send a test');
     await user.sees('Test event delivered');
+    if (kind === 'Postgres') await repairPostgres(user, address);
     // With SIGKILL, Postgres would leak its shared memory.
     if (kind === 'Postgres') await end(server, 'SIGQUIT');
   });
 }
+
+test('a webhook gets Basic authentication and redacted fields, and shows warnings', async ({
+  user,
+  site,
+}) => {
+  const name = site.name('people');
+  await user.enter(site, '/orgs/acme/sinks');
+  await user.click('New sink');
+  await user.click(user.dialog.getByText('More settings'));
+  await user.fillAll({
+    URL: `${site.webhook}/${name}`,
+    User: 'peat',
+    Password: PASSWORD,
+    'Dropped fields': 'owner.email, notes',
+    'Hashed fields': 'owner.name',
+  });
+  await user.submit();
+  const sink = user.page.url().split('/_')[1];
+  expect(await site.api('GET', sink)).toMatchObject({
+    payload: 'state',
+    redact: { drop: ['owner.email', 'notes'], hash: ['owner.name'] },
+  });
+  expect((await site.api('GET', `${sink}/credentials`)).fields).toEqual([
+    'hash_key',
+    'password',
+    'signing_secret',
+    'user',
+  ]);
+  // A webhook never has warnings of its own.
+  const status = { ...(await site.api('GET', `${sink}/status`)), warnings: ['the topic is compacted'] };
+  await user.page.route(
+    ({ pathname }) => pathname === `${sink}/status`,
+    (route) => route.fulfill({ json: status }),
+  );
+  await user.page.reload();
+  await user.sees('The topic is compacted');
+  await user.click('Edit…');
+  await user.click(user.dialog.getByText('More settings'));
+  await user.fillAll({ Payload: 'patches', 'Dropped fields': '', 'Hashed fields': '' });
+  await user.submit();
+  const changed = await site.api('GET', sink);
+  expect([changed.payload, changed.redact]).toEqual(['patches', undefined]);
+});
 
 test("a sink shows its destination's response, and supports pause, discard, seek and delete", async ({
   user,

@@ -111,10 +111,11 @@ export class Site extends Cluster {
   }
 
   /** Creates a webhook sink, and returns its path. */
-  async sink(name: string, start = 'now') {
+  async sink(name: string, start = 'now', settings: object = {}) {
     const { sink_id } = await this.api('POST', '/orgs/acme/sinks', {
       name,
       start,
+      ...settings,
       sink_type: { Webhook: { url: `${this.webhook}/${name}` } },
     });
     return `/orgs/acme/sinks/${sink_id}`;
@@ -122,7 +123,8 @@ export class Site extends Cluster {
 
   async refusingSink(name: string) {
     this.refusing.add(name);
-    const path = await this.sink(name, 'earliest');
+    // Without a limit on attempts, a destination that rejects everything counts as down.
+    const path = await this.sink(name, 'earliest', { attempts_max: 1 });
     await eventually(async () =>
       expect(await this.api('GET', `${path}/status`)).toMatchObject({ state: 'refusing', behind_events: 0 }),
     );

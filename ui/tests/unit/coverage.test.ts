@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 const NOT_FOR_PAGES = {
   probes: /^\/(health|livez|readyz|metrics)$/,
   'done by /enrollments/decisions': /\/deny$/,
+  'consumers of events': /^\/schemas\/\{name\}$/,
   devices: /\/(enroll|renew|token|device-code)(\/|$)/,
   'redirects of a sign-in': /^\/session\/.+\{provider\}/,
   'shown by a list, a stream or a job': /\/(enrollments|journal|verify)$|^\/jobs\/\{job_id\}$/,

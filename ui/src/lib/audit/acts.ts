@@ -59,7 +59,7 @@ export function forwardChain(org_id: string | undefined, stored: Forwarding): Ac
       fields: (form) => [
         // The tables of a Postgres sink hold documents, so an audit log can't go there.
         { ...KIND_FIELD, choices: KIND_FIELD.choices?.filter(([kind]) => kind !== 'Postgres') },
-        ...settingFields(form.text('kind')),
+        ...settingFields(form.text('kind')).filter(({ name }) => name !== 'Kafka/envelope'),
         ...options,
         ...credentialFields(form.text('kind')),
       ],

@@ -17,7 +17,7 @@
   import { mergeValues } from '$lib/forms/merge';
   import { withMarks } from '$lib/text/names';
 
-  const PASSWORD_IN_URL = /:\/\/[^/]*:.*@/;
+  const PASSWORD_IN_URL = /:\/\/[^/]*:.*@|password\s*=/;
 
   let { act, dialog }: { act: Act; dialog: ActDialog } = $props();
 

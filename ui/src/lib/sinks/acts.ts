@@ -14,6 +14,7 @@ import {
 import { changedFields } from '$lib/forms/merge';
 import { whatGoes } from '$lib/organizations/acts';
 import {
+  HASH_KEY_FIELD,
   KIND_FIELD,
   credentialFields,
   credentialsOf,
@@ -41,6 +42,14 @@ const START: FieldSpec = {
 
 export const DELIVERY_FIELDS: FieldSpec[] = [
   {
+    name: 'payload',
+    label: 'Payload',
+    choices: [
+      ['state', 'state: the whole document (recommended)'],
+      ['patches', 'patches: only what changed'],
+    ],
+  },
+  {
     name: 'app_ids',
     label: 'Formations',
     placeholder: 'all',
@@ -67,12 +76,31 @@ export const DELIVERY_FIELDS: FieldSpec[] = [
     advanced: true,
   },
   { name: 'attempts_max', label: 'Attempts before dead-lettering', half: true, advanced: true },
+  {
+    name: 'drop',
+    label: 'Dropped fields',
+    placeholder: 'none',
+    hint: 'Comma-separated paths, such as owner.email.',
+    half: true,
+    advanced: true,
+  },
+  { name: 'hash', label: 'Hashed fields', placeholder: 'none', half: true, advanced: true },
   { name: 'unwrap_value', label: "Unwrap the JSON in peat-node's documents", kind: 'check', advanced: true },
 ];
 
-export function sinkValues({ name, order, attempts_max, unwrap_value, filter, sink_type }: Sink): Values {
+export function sinkValues(sink: Sink): Values {
+  const { name, order, attempts_max, unwrap_value, payload = 'patches', redact, filter, sink_type } = sink;
   return {
-    ...toValues({ name, order, attempts_max, unwrap_value, ...filter }),
+    ...toValues({
+      name,
+      order,
+      attempts_max,
+      unwrap_value,
+      payload,
+      drop: redact?.drop,
+      hash: redact?.hash,
+      ...filter,
+    }),
     ...destinationValues(sink_type),
   };
 }
@@ -86,6 +114,8 @@ function bodyOf(form: Entered, stored?: Sink) {
     attempts_max: form.integer('attempts_max'),
     // Omitted if it is the default, which a cluster in the middle of an upgrade can't store.
     unwrap_value: form.flag('unwrap_value') ? undefined : false,
+    payload: form.optional<Sink['payload']>('payload'),
+    redact: { drop: form.list('drop'), hash: form.list('hash') },
     filter: {
       ...stored?.filter,
       app_ids: form.list('app_ids'),
@@ -111,13 +141,14 @@ export function createSink({ org_id }: InOrganization, values: Values = {}): Act
     dialog: {
       title: `New sink in ${org_id}`,
       submit: 'Create',
-      values: { kind: 'Webhook', unwrap_value: 'true', ...values },
+      values: { kind: 'Webhook', payload: 'state', unwrap_value: 'true', ...values },
       fields: (form) => [
         NAME,
         KIND_FIELD,
         ...settingFields(form.text('kind')),
         ...credentialFields(form.text('kind')),
         ...DELIVERY_FIELDS,
+        HASH_KEY_FIELD,
         START,
       ],
       trial: {
@@ -166,7 +197,7 @@ export function changeSink(sink: Sink): Act {
       text: credentials.length
         ? 'Leave all credentials empty to keep them. To change one, enter all of them again.'
         : undefined,
-      fields: [NAME, ...settingFields(values.kind), ...credentials, ...DELIVERY_FIELDS],
+      fields: [NAME, ...settingFields(values.kind), ...credentials, ...DELIVERY_FIELDS, HASH_KEY_FIELD],
     },
     async run(form, base) {
       await send('patch', ROUTE, sink, { body: changedFields(patchOf, form, base), revision: sink.revision });

@@ -18,11 +18,18 @@ const CREDENTIALS = {
   },
   user: { label: 'User', secret: false, half: true, advanced: false },
   password: { label: 'Password', half: true, advanced: false },
-  token: { label: 'Token' },
+  token: {
+    label: 'Token',
+    hint: "A NATS token, or the password of Redis sentinels if it isn't the primary's.",
+  },
   creds: { label: 'Contents of a .creds file', kind: 'lines' },
   ca: { label: 'Server CA certificate (PEM)', kind: 'lines' },
   client_certificate: { label: 'Client certificate (PEM)', kind: 'lines' },
   client_key: { label: 'Client key (PEM)', kind: 'lines' },
+  hash_key: {
+    label: 'Hash key',
+    hint: 'Sinks with the same key produce the same hashes. Leave empty to generate one or keep the current one.',
+  },
 } satisfies Record<keyof Schemas['Credentials'], Omit<FieldSpec, 'name'>>;
 
 const TLS = ['ca', 'client_certificate', 'client_key'] as const;
@@ -54,7 +61,15 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
         limit('batch_max', 'Max events per batch'),
         limit('requests_max', 'Max in-flight requests'),
       ],
-      credentials: ['bearer_token', 'headers', 'signing_secret', 'previous_signing_secret', ...TLS],
+      credentials: [
+        'user',
+        'password',
+        'bearer_token',
+        'headers',
+        'signing_secret',
+        'previous_signing_secret',
+        ...TLS,
+      ],
     },
     Kafka: {
       settings: [
@@ -74,6 +89,20 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
         },
         { name: 'tls', label: 'Connect with TLS', kind: 'check' },
         { name: 'sasl', label: 'SASL', choices: [['', 'none'], 'PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] },
+        {
+          name: 'compression',
+          label: 'Compression',
+          choices: [['', 'default'], 'none', 'gzip', 'snappy', 'lz4'],
+          advanced: true,
+          half: true,
+        },
+        {
+          name: 'envelope',
+          label: 'Envelope',
+          choices: [['', 'default'], 'plain', 'debezium'],
+          advanced: true,
+          half: true,
+        },
       ],
       credentials: ['user', 'password', ...TLS],
     },
@@ -92,16 +121,16 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
     },
     Redis: {
       settings: [
-        url('redis://host:6379'),
+        { ...url('redis://host:6379'), hint: 'For Sentinel: redis+sentinel://host:26379,host:26379/name.' },
         { name: 'stream', label: 'Stream', required: true },
         { name: 'cluster', label: 'Redis Cluster', kind: 'check' },
         limit('maxlen', 'Max stream length (approximate)'),
       ],
-      credentials: ['user', 'password', ...TLS],
+      credentials: ['user', 'password', 'token', ...TLS],
     },
     Postgres: {
       settings: [
-        url('postgres://user@host/database'),
+        { ...url('postgres://user@host/database'), hint: 'A URL or key=value pairs, as psql accepts them.' },
         {
           name: 'schema',
           label: 'Schema',
@@ -145,11 +174,22 @@ export function settingFields(kind: string): Setting[] {
 }
 
 export function credentialFields(kind: string): FieldSpec[] {
-  return (
-    KINDS[kind]?.credentials.map((name) => ({ name, secret: true, advanced: true, ...CREDENTIALS[name] })) ??
-    []
-  );
+  const fields = KINDS[kind]?.credentials.map(credentialField) ?? [];
+  if (kind !== 'Webhook') return fields;
+  // Few webhooks need a login, unlike the other kinds.
+  return fields.map((field) => ({
+    ...field,
+    advanced: true,
+    hint: field.name === 'user' ? 'For Basic authentication.' : field.hint,
+  }));
 }
+
+function credentialField(name: keyof typeof CREDENTIALS): FieldSpec {
+  return { name, secret: true, advanced: true, ...CREDENTIALS[name] };
+}
+
+/** The credential that every kind of sink accepts, but audit log forwarding doesn't. */
+export const HASH_KEY_FIELD = credentialField('hash_key');
 
 export function destinationValues(type: SinkType): Values {
   const [kind, stored] = unpack(type);
@@ -174,7 +214,7 @@ export function destinationOf(form: Entered, stored?: SinkType): SinkType {
 
 export function credentialsOf(form: Entered): Schemas['Credentials'] | undefined {
   // Don't trim passwords: leading and trailing spaces may be significant.
-  const given = credentialFields(form.text('kind'))
+  const given = [...credentialFields(form.text('kind')), HASH_KEY_FIELD]
     .filter(({ name }) => form.text(name))
     .map(({ name }) => [
       name,

@@ -27,6 +27,7 @@
 
 <Heading title="Help" about="A page's URL is /_ followed by the API path of the resource that it shows.">
   <a class="button" href="/openapi.json" download>Download the OpenAPI document</a>
+  <a class="button" href="/schemas" download="schemas.json">Download the list of event schemas</a>
 </Heading>
 <div class="columns">
   <Part title="Keyboard shortcuts">

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
   import { flow } from '$lib/api/flow.svelte';
   import { deliveryRate } from '$lib/api/series';
   import Gone from '$lib/audit/Gone.svelte';
@@ -11,34 +12,51 @@
   import Notice from '$lib/components/Notice.svelte';
   import State from '$lib/components/State.svelte';
   import Tabs from '$lib/components/Tabs.svelte';
+  import Time from '$lib/components/Time.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
   import Cause from '$lib/sinks/Cause.svelte';
   import { changeSink, testSink, toggleSink } from '$lib/sinks/acts';
   import { destinationSummary } from '$lib/sinks/destination';
   import { sinkName, sinkState } from '$lib/sinks/states';
-  import { amount, counted, duration } from '$lib/text/units';
+  import { isReadable, verifySink } from '$lib/sinks/verification';
+  import { asSentence } from '$lib/text/names';
+  import { DAY_MS, amount, counted, duration } from '$lib/text/units';
 
   let { params, children: content } = $props();
   const { org_id, sink_id } = $derived(params);
   const base = $derived(to`/orgs/${org_id}/sinks/${sink_id}`);
   const status = $derived(read('/orgs/{org_id}/sinks/{sink_id}/status', params).data);
   const cursor = $derived(read('/orgs/{org_id}/sinks/{sink_id}/cursor', params).data);
+  const recentRepair = $derived(status?.repairs?.find(({ began_at }) => connection.now - began_at < DAY_MS));
 </script>
 
 <Loaded source={read('/orgs/{org_id}/sinks/{sink_id}', params)}>
   {#snippet children(sink)}
     <Heading title={sinkName(sink)} about={destinationSummary(sink.sink_type)}>
-      <ActButton act={toggleSink(sink)} /><ActButton act={testSink(sink)} /><ActButton
-        act={changeSink(sink)}
-      />
+      <ActButton act={toggleSink(sink)} /><ActButton act={testSink(sink)} />
+      {#if isReadable(sink)}<ActButton act={verifySink(sink)} />{/if}
+      <ActButton act={changeSink(sink)} />
     </Heading>
     {#if status && status.state !== 'running'}<Cause {sink} {status} />{/if}
+    {#each status?.warnings ?? [] as warning, index (index)}
+      <Notice tone="warn">
+        <strong>Warning:</strong>
+        {asSentence(warning)}
+      </Notice>
+    {/each}
+    {#if recentRepair}
+      <Notice tone="off">
+        <strong>An automatic repair started</strong>
+        <Time at={recentRepair.began_at} only="age" />. {asSentence(recentRepair.reason)}
+      </Notice>
+    {/if}
     {#if status?.catching_up}
       <Notice tone="off">
         Catching up: the sink receives a snapshot of each document, then continues with the journal.
       </Notice>
     {/if}
     <Jobs kind="redrive" title="Redrive" {org_id} {sink_id} />
+    <Jobs kind="verify_sink" title="Verification" {org_id} {sink_id} />
     <div class="columns">
       <dl class="panel">
         <dt>State</dt>
@@ -63,6 +81,7 @@
       tabs={[
         [`Dead letters ${status?.dead_letters ? amount(status.dead_letters) : ''}`, base],
         ['Attempts', `${base}/attempts`],
+        ...(isReadable(sink) ? [['Verification', `${base}/verify`] satisfies [string, string]] : []),
         ['Settings', `${base}/settings`],
         ['History', `${base}/history`, 'audit:read'],
       ]}

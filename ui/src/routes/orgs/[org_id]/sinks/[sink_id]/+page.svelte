@@ -75,7 +75,8 @@
         <div class="row">
           <p class="grow"><a href={documentPage({ ...params, app_id }, document_id)}>Open the document</a></p>
           {#if sink}
-            {#if 'Webhook' in sink.sink_type}
+            <!-- The event is shown as the journal has it: with patches, and unredacted. -->
+            {#if 'Webhook' in sink.sink_type && sink.payload !== 'state' && !sink.redact}
               <Copy
                 label="Copy as curl, unsigned"
                 text="curl {shellWord(sink.sink_type.Webhook.url)} --json {shellWord(

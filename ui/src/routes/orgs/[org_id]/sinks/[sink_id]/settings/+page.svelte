@@ -19,7 +19,7 @@
       <dl class="panel">
         <dt>ID</dt>
         <dd><Id value={sink.sink_id} /></dd>
-        {#each [...settingFields(values.kind), ...DELIVERY_FIELDS] as { name, label, kind } (name)}
+        {#each [...settingFields(values.kind), ...DELIVERY_FIELDS] as { name, label, kind, placeholder } (name)}
           <dt>
             {label}
           </dt>
@@ -28,7 +28,12 @@
               ? values[name]
                 ? 'yes'
                 : 'no'
-              : values[name] || (name.includes('/') || name === 'attempts_max' ? 'default' : 'all')}
+              : values[name] ||
+                (name.includes('/') || name === 'attempts_max'
+                  ? 'default'
+                  : placeholder === 'none'
+                    ? 'none'
+                    : 'all')}
           </dd>
         {/each}
         <dt>Credentials</dt>

@@ -1,0 +1,39 @@
+import { to } from '$lib/address';
+import { send } from '$lib/api/client';
+import type { Act } from '$lib/forms/acts.svelte';
+import { type Sink, sinkName } from '$lib/sinks/states';
+import { commandLine } from '$lib/text/shell';
+
+/** Returns whether the gateway can read back what it has delivered to a sink. */
+export function isReadable({ sink_type }: Sink): boolean {
+  return !('Webhook' in sink_type || 'File' in sink_type);
+}
+
+export function verifySink(sink: Sink): Act {
+  return {
+    label: 'Verify…',
+    permission: 'sink:update',
+    scope: sink,
+    dialog: {
+      title: `Verify ${sinkName(sink)}`,
+      submit: 'Verify',
+      text: 'Reads the whole destination and compares it with the gateway, document by document.',
+      fields: [
+        {
+          name: 'repair',
+          label: 'Repair differences',
+          kind: 'check',
+          hint: "Delivers the documents that differ again, and deletes those that the gateway doesn't have.",
+        },
+      ],
+      command: (form) =>
+        commandLine('sink verify', [sink.sink_id], { org: sink.org_id, repair: form.flag('repair') }),
+    },
+    async run(form) {
+      await send('post', '/orgs/{org_id}/sinks/{sink_id}/verify', sink, {
+        body: { repair: form.flag('repair') },
+      });
+      return { address: to`/orgs/${sink.org_id}/sinks/${sink.sink_id}/verify` };
+    },
+  };
+}
