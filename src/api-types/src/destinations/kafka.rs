@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// Produces events to a Kafka topic. The record key is the document key.
+/// Produces events to a Kafka topic. With the payload `state`, the record key is `<org>/<formation>/<document>` and a
+/// tombstone follows each deletion. With `patches`, the record key is the document key.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KafkaSink {
@@ -18,6 +19,45 @@ pub struct KafkaSink {
     /// The SASL mechanism used to authenticate with the `user` and `password` from the credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sasl: Option<SaslMechanism>,
+    /// The compression codec for record batches. Defaults to `lz4`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compression: Option<KafkaCompression>,
+    /// The format of record keys and values. Defaults to `plain`. `debezium` requires the payload `state`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub envelope: Option<KafkaEnvelope>,
+}
+
+impl KafkaSink {
+    /// Whether these settings work only with the payload `state`.
+    pub fn needs_state_payload(&self) -> bool {
+        self.envelope == Some(KafkaEnvelope::Debezium)
+    }
+}
+
+/// The compression codec for Kafka record batches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum KafkaCompression {
+    /// No compression, which every broker accepts.
+    None,
+    /// Gzip.
+    Gzip,
+    /// Snappy.
+    Snappy,
+    /// LZ4.
+    #[default]
+    Lz4,
+}
+
+/// The format of a Kafka record's key and value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum KafkaEnvelope {
+    /// The value is the event's JSON.
+    #[default]
+    Plain,
+    /// Debezium's change event, with the schemas that Kafka Connect's `JsonConverter` expects.
+    Debezium,
 }
 
 /// The SASL mechanism for authenticating to Kafka.

@@ -1,129 +1,146 @@
-//! Produces batches and waits for the brokers' acknowledgments.
+//! The destination: delivers batches, and checks the topics that they went to.
+//!
+//! It isn't a [`Server`](crate::sinks::session::Server), because its clients must outlive a batch that is rejected
+//! without being produced, and its checks must not delay deliveries.
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
+use peat_gateway_state::ids::{AppId, OrgId};
 use rdkafka::ClientConfig;
-use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::message::{Header, OwnedHeaders};
-use rdkafka::producer::{DeliveryFuture, FutureRecord};
+use tokio::sync::{Mutex, mpsc};
 
-use super::config::{FORMATION, KafkaSink};
-use super::producer::{self, Producer};
-use crate::sinks::destination::RESPONSE_TIMEOUT;
-use crate::sinks::session::Server;
+use super::availability::Availability;
+use super::compaction::Compaction;
+use super::config::KafkaSink;
+use super::monitor::Monitor;
+use super::producer::{ProduceError, Producer};
+use super::record::Format;
+use super::topic::{Template, Topic};
+use super::{errors, reader, settings};
 use crate::sinks::{
-    Delivery, Destination, Failure, FailureClass, Invalid, Open, OpenContext, Receipt,
+    Delivery, DeliveryLimits, Destination, Failure, Invalid, Open, OpenContext, Receipt, Stored,
+    TEST_KIND,
 };
 
+const LIMITS: DeliveryLimits =
+    DeliveryLimits { lanes: 1, attempts_max: 1, batch_events: 2048, batch_bytes: 4 << 20 };
+/// Maximum number of unavailable topics that a check names. Further ones appear as these are fixed.
+const TOPIC_WARNINGS_MAX: usize = 3;
+
 struct Brokers {
-    topic: String,
-    settings: ClientConfig,
+    org: OrgId,
+    template: Template,
+    format: Format,
+    connection: ClientConfig,
+    writer: Mutex<(Availability, Producer)>,
+    monitor: Monitor,
+    compaction: Mutex<Compaction>,
 }
 
 impl Open for KafkaSink {
     fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        Ok(Brokers { topic: self.topic.clone(), settings: producer::settings(self, context)? }
-            .into_destination())
+        let (connection, template) =
+            (settings::connection(self, context)?, Template(self.topic.clone()));
+        let producer = Producer::new(&connection, self.compression.unwrap_or_default());
+        Ok(Arc::new(Brokers {
+            org: context.org.clone(),
+            format: Format::of(self, context.payload),
+            writer: Mutex::new((Availability::default(), producer)),
+            monitor: Monitor::new(&connection, &template, context),
+            compaction: Mutex::new(Compaction::new(&connection)),
+            template,
+            connection,
+        }))
     }
 }
 
-impl Server for Brokers {
-    const BATCH_EVENTS_MAX: usize = 2048;
-
-    type Connection = Producer;
-
-    async fn connect(&self) -> Result<Producer, Failure> {
-        Producer::start(&self.settings)
+impl Destination for Brokers {
+    fn limits(&self) -> DeliveryLimits {
+        LIMITS
     }
 
-    async fn write(&self, producer: &mut Producer, batch: &[Delivery]) -> Result<Receipt, Failure> {
-        tokio::select! {
-            produced = self.produce(producer, batch) => produced,
-            _ = tokio::time::timeout(RESPONSE_TIMEOUT, producer.all_brokers_down()) => Err(producer.failure()),
-        }
+    fn deliver<'a>(&'a self, batch: &'a [Delivery]) -> BoxFuture<'a, Result<Receipt, Failure>> {
+        Box::pin(self.write(batch))
+    }
+
+    fn checkpoint(&self) -> Option<String> {
+        self.monitor.checkpoint()
+    }
+
+    fn check(&self) -> BoxFuture<'_, Result<Vec<String>, Failure>> {
+        Box::pin(self.check_topics())
+    }
+
+    fn read_back<'a>(
+        &'a self,
+        formations: &'a [AppId],
+        found: mpsc::Sender<Stored>,
+    ) -> Option<BoxFuture<'a, Result<(), Failure>>> {
+        let Self { connection, org, template, .. } = self;
+        Some(Box::pin(reader::read_back(connection, org, template, formations, found)))
     }
 }
 
 impl Brokers {
-    async fn produce(&self, producer: &Producer, batch: &[Delivery]) -> Result<Receipt, Failure> {
-        let (mut reports, mut failure, mut last) = (Vec::with_capacity(batch.len()), None, None);
-        for delivery in batch {
-            match self.enqueue(producer, delivery) {
-                Ok(report) => reports.push(report),
-                Err(error) => {
-                    failure = Some(self.failure(delivery, &error));
-                    break;
-                }
+    async fn write(&self, batch: &[Delivery]) -> Result<Receipt, Failure> {
+        let mut writer = self.writer.lock().await;
+        let (availability, producer) = &mut *writer;
+        self.monitor.check()?;
+        let records = self.format.encode(&self.org, &self.template, batch)?;
+        availability.admit(&self.monitor, &records).await?;
+        let stored = producer.produce(&records).await.map_err(|error| match error {
+            ProduceError::Rejected { record, is_alone, code } => {
+                availability.record_rejection(&records[record], is_alone, code);
+                errors::rejection(&records[record].topic, code)
             }
-        }
-        for (delivery, report) in batch.iter().zip(reports) {
-            match report.await.map_err(|_| producer.failure())? {
-                Ok(stored) => last = Some((delivery, stored)),
-                // One rejection is fatal to the producer and fails all queued records. Only the rejected
-                // records report the cause.
-                Err((error, _)) if is_purged(&error) => {
-                    failure.get_or_insert_with(|| producer.failure());
-                }
-                Err((error, _)) => return Err(self.failure(delivery, &error)),
+            ProduceError::Unavailable(failure) => {
+                availability.record_outage();
+                failure
             }
-        }
-        let detail = last.map(|(delivery, stored)| {
-            format!(
-                "offset {} in partition {} of {}",
-                stored.offset,
-                stored.partition,
-                self.topic(delivery)
-            )
-        });
-        failure.map_or_else(|| Ok(Receipt::new(0, detail.unwrap_or_default())), Err)
-    }
-
-    fn enqueue(
-        &self,
-        producer: &Producer,
-        delivery: &Delivery,
-    ) -> Result<DeliveryFuture, KafkaError> {
-        let headers = OwnedHeaders::new_with_capacity(3)
-            .insert(Header { key: "event_id", value: Some(&delivery.event_id.to_string()) })
-            .insert(Header { key: "sequence", value: Some(&delivery.sequence.to_string()) })
-            .insert(Header { key: "content-type", value: Some("application/json") });
-        let topic = self.topic(delivery);
-        let record = FutureRecord::to(&topic)
-            .key(delivery.document.as_str())
-            .payload(&delivery.body[..])
-            .headers(headers);
-        producer.send_result(record).map_err(|(error, _)| error)
-    }
-
-    fn topic(&self, delivery: &Delivery) -> String {
-        self.topic.replace(FORMATION, delivery.app.as_str())
-    }
-
-    fn failure(&self, delivery: &Delivery, error: &KafkaError) -> Failure {
-        use RDKafkaErrorCode as Code;
-        let (class, advice) = match error.rdkafka_error_code() {
-            Some(Code::MessageSizeTooLarge | Code::MessageBatchTooLarge) => {
-                (FailureClass::Rejected, "; raise the topic's max.message.bytes")
-            }
-            Some(Code::InvalidRecord) => (FailureClass::Rejected, ""),
-            Some(Code::UnknownTopic | Code::UnknownTopicOrPartition) => {
-                (FailureClass::Down, "; create the topic")
-            }
-            Some(Code::TopicAuthorizationFailed) => {
-                (FailureClass::Down, "; allow the user to write to the topic")
-            }
-            _ => (FailureClass::Down, ""),
+        })?;
+        self.monitor.record(&records, &stored).await?;
+        let Some((record, stored)) = records.last().zip(stored.last()) else {
+            return Ok(Receipt::default());
         };
-        Failure::new(
-            class,
-            format!("could not produce to {}: {error}{advice}", self.topic(delivery)),
-        )
+        let mut detail = format!(
+            "offset {} in partition {} of {}",
+            stored.offset, stored.partition, record.topic
+        );
+        if record.delivery.kind == TEST_KIND
+            && let Some(warning) =
+                self.compaction_warning(std::slice::from_ref(&record.topic)).await
+        {
+            detail = format!("{detail}; warning: {warning}");
+        }
+        Ok(Receipt::new(0, detail))
     }
-}
 
-fn is_purged(error: &KafkaError) -> bool {
-    matches!(
-        error.rdkafka_error_code(),
-        Some(RDKafkaErrorCode::PurgeQueue | RDKafkaErrorCode::PurgeInflight)
-    )
+    async fn check_topics(&self) -> Result<Vec<String>, Failure> {
+        let topics = self.monitor.marked_topics().await?;
+        let (mut warnings, mut existing) = (Vec::new(), Vec::new());
+        if topics.is_empty() {
+            // Nothing was written yet. Requesting a topic's metadata would create it before the operator can.
+            existing.extend(self.template.shared());
+        }
+        for (topic, partitions) in self.monitor.survey(topics).await? {
+            match partitions {
+                Ok(_) => existing.push(topic),
+                Err(code) if errors::is_missing(code) => warnings.push(format!(
+                    "topic {topic} no longer exists; create it, and the sink will deliver its events again"
+                )),
+                Err(code) => warnings.push(errors::rejection(&topic, code).reason),
+            }
+        }
+        warnings.truncate(TOPIC_WARNINGS_MAX);
+        warnings.extend(self.compaction_warning(&existing).await);
+        Ok(warnings)
+    }
+
+    async fn compaction_warning(&self, topics: &[Topic]) -> Option<String> {
+        match self.format {
+            Format::Patches => self.compaction.lock().await.warning(topics).await,
+            Format::State | Format::Debezium => None,
+        }
+    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 pub(crate) use peat_gateway_api_types::{KafkaSink, SaslMechanism};
 use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_config::addresses::{check_brokers, listed};
-use peat_gateway_state::command::DELIVERY_FROM;
+use peat_gateway_state::command::{DELIVERY_FROM, IMAGES_FROM};
 use peat_gateway_state::ids::NAME_BYTES_MAX;
 
 use crate::sinks::credentials::SinkCredentials;
@@ -26,7 +26,11 @@ pub(super) fn brokers(sink: &KafkaSink, node: &NodeSettings) -> Result<String, I
 
 impl Kind for KafkaSink {
     fn version(&self) -> u16 {
-        DELIVERY_FROM
+        if self.compression.is_some() || self.envelope.is_some() {
+            IMAGES_FROM
+        } else {
+            DELIVERY_FROM
+        }
     }
 
     fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {

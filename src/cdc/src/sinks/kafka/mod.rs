@@ -2,17 +2,43 @@
 //! replicas.
 //!
 //! ```text
-//!  topic  as set, `{app_id}` replaced      key      the document's key
-//!  value  the event's JSON                 headers  event_id, sequence, content-type
+//!  batch ──► availability ──► record ──► producer ──► brokers ◄── reader (verification)
+//!                 │                          │           ▲
+//!                 └────► monitor, ledger ◄───┘           │
+//!  check ──────────────────►   └─────── inspector ───────┘
 //! ```
 //!
 //! The broker deduplicates retries from the same producer. A new leader uses a new producer, so consumers must
 //! deduplicate by `event_id`.
 
 #[cfg(feature = "kafka")]
+mod availability;
+#[cfg(feature = "kafka")]
 mod client;
+#[cfg(feature = "kafka")]
+mod compaction;
 mod config;
 #[cfg(feature = "kafka")]
+mod debezium;
+#[cfg(feature = "kafka")]
+mod errors;
+#[cfg(feature = "kafka")]
+mod handle;
+#[cfg(feature = "kafka")]
+mod inspector;
+#[cfg(feature = "kafka")]
+mod ledger;
+#[cfg(feature = "kafka")]
+mod monitor;
+#[cfg(feature = "kafka")]
 mod producer;
+#[cfg(feature = "kafka")]
+mod reader;
+#[cfg(feature = "kafka")]
+mod record;
+#[cfg(feature = "kafka")]
+mod settings;
+#[cfg(feature = "kafka")]
+mod topic;
 
 pub(crate) use config::KafkaSink;

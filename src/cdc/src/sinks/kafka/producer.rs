@@ -1,18 +1,28 @@
-//! A librdkafka producer: its settings, and the errors that it reports outside of delivery results.
+//! Produces records and waits for the brokers' acknowledgments.
 
-use std::ops::Deref;
-
+use peat_gateway_api_types::KafkaCompression;
+use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
-use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::producer::FutureProducer;
-use rdkafka::{ClientConfig, ClientContext};
-use tokio::sync::watch;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+use rdkafka::message::{Header, OwnedHeaders};
+use rdkafka::producer::future_producer::Delivery as Acknowledgment;
+use rdkafka::producer::{DeliveryFuture, FutureProducer, FutureRecord};
 
-use super::config::{KafkaSink, SaslMechanism, brokers};
-use crate::sinks::tls::Tls;
-use crate::sinks::{Failure, Invalid, OpenContext};
+use super::errors::{self, Listener};
+use super::handle::Handle;
+use super::record::Record;
+use super::settings;
+use crate::sinks::Failure;
+use crate::sinks::destination::RESPONSE_TIMEOUT;
 
-/// The settings that all sinks share.
+/// Initial limit for a record batch before compression, in bytes. It is half of the brokers' default limit.
+const BATCH_BYTES_MAX: usize = 512 << 10;
+/// The factor by which the limit falls below the size of a record batch that was too large.
+const BATCH_SHRINK_FACTOR: usize = 3;
+/// Approximate size of a record's headers and framing, in bytes.
+const RECORD_OVERHEAD_BYTES: usize = 128;
+
+/// The settings that all producers share.
 const SETTINGS: &[(&str, &str)] = &[
     ("enable.idempotence", "true"),
     ("acks", "all"),
@@ -22,134 +32,150 @@ const SETTINGS: &[(&str, &str)] = &[
     ("enable.gapless.guarantee", "true"),
     ("max.in.flight.requests.per.connection", "1"),
     ("message.timeout.ms", "0"),
-    ("compression.type", "lz4"),
+    // Errors that the library retries, such as NOT_ENOUGH_REPLICAS, appear only in these log lines. Limiting the
+    // retries would report them too, but bypasses the gapless guarantee.
+    ("debug", "msg"),
     // The worker has already assembled the batch.
     ("linger.ms", "2"),
-    ("batch.size", "524288"),
     // Larger than any event, so that the topic's own limit applies.
     ("message.max.bytes", "67108864"),
     // Maps keys to the same partitions as the Java client.
     ("partitioner", "murmur2_random"),
     // Reports a missing topic before the attempt times out.
     ("topic.metadata.propagation.max.ms", "5000"),
-    ("socket.keepalive.enable", "true"),
-    ("socket.nagle.disable", "true"),
-    ("enable.metrics.push", "false"),
 ];
 
-/// Returns the settings of a sink's producers.
-pub(super) fn settings(
-    sink: &KafkaSink,
-    context: &OpenContext<'_>,
-) -> Result<ClientConfig, Invalid> {
-    let mut settings = ClientConfig::new();
-    for (name, value) in SETTINGS {
-        settings.set(*name, *value);
-    }
-    settings.set("bootstrap.servers", brokers(sink, context.node)?);
-    settings.set("client.id", format!("peat-gateway-{}", context.org));
-    let tls = Tls::read(context.credentials)?;
-    if let Some(ca_bundle) = tls.ca_bundle_pem() {
-        settings.set("ssl.ca.pem", ca_bundle);
-    }
-    if let Some((chain, key)) = tls.identity_pem() {
-        settings.set("ssl.certificate.pem", chain).set("ssl.key.pem", key.as_str());
-    }
-    let transport = if sink.tls || tls.is_configured() { "ssl" } else { "plaintext" };
-    match sink.sasl.zip(context.credentials.login()?) {
-        None => settings.set("security.protocol", transport),
-        Some((mechanism, (user, password))) => {
-            let mechanism = match mechanism {
-                SaslMechanism::Plain => "PLAIN",
-                SaslMechanism::ScramSha256 => "SCRAM-SHA-256",
-                SaslMechanism::ScramSha512 => "SCRAM-SHA-512",
-            };
-            settings
-                .set("security.protocol", format!("sasl_{transport}"))
-                .set("sasl.mechanisms", mechanism)
-                .set("sasl.username", user)
-                .set("sasl.password", password)
-        }
-    };
-    Ok(settings)
-}
-
-/// A running producer. Dropping it discards all unacknowledged records.
+/// A sink's producer, which is replaced after each failure.
 pub(super) struct Producer {
-    /// `None` only while the producer is being dropped.
-    client: Option<FutureProducer<Listener>>,
-    errors: watch::Sender<ConnectionError>,
+    settings: ClientConfig,
+    /// The limit for a record batch. A topic's `max.message.bytes` applies to whole batches, and the library doesn't
+    /// split one that is too large. The limit is learned from rejections, which requires no privilege.
+    batch_bytes: usize,
+    client: Option<Handle<FutureProducer<Listener>>>,
 }
 
-/// The library's latest connection error. Queued records don't report why they are stuck.
-#[derive(Default)]
-struct ConnectionError {
-    reason: String,
-    has_no_broker: bool,
+/// Why some records weren't acknowledged.
+pub(super) enum ProduceError {
+    /// A broker rejected a record batch.
+    Rejected {
+        /// The index of the batch's first record.
+        record: usize,
+        /// Whether that record was the only one in the batch.
+        is_alone: bool,
+        code: Code,
+    },
+    /// The brokers didn't respond, or kept responding with a temporary error.
+    Unavailable(Failure),
 }
 
 impl Producer {
-    /// Starts a producer, which connects in the background.
-    pub(super) fn start(settings: &ClientConfig) -> Result<Self, Failure> {
-        let errors = watch::Sender::default();
-        let client = settings.create_with_context(Listener(errors.clone()));
-        let client = client.map_err(|error| match error {
-            // The library's message includes the value, which may be a key.
-            KafkaError::ClientConfig(_, _, name, _) => {
-                Failure::down(format!("could not set producer property {name}"))
+    /// Builds the producer without connecting.
+    pub(super) fn new(connection: &ClientConfig, compression: KafkaCompression) -> Self {
+        let codec = match compression {
+            KafkaCompression::None => "none",
+            KafkaCompression::Gzip => "gzip",
+            KafkaCompression::Snappy => "snappy",
+            KafkaCompression::Lz4 => "lz4",
+        };
+        let mut settings = settings::with(connection, SETTINGS);
+        settings.set("compression.type", codec).set_log_level(RDKafkaLogLevel::Debug);
+        Self { settings, batch_bytes: BATCH_BYTES_MAX, client: None }
+    }
+
+    /// Produces records in order, and returns where each one was stored.
+    ///
+    /// A failure or cancellation drops the client, so that none of its records is sent later.
+    pub(super) async fn produce(
+        &mut self,
+        records: &[Record<'_>],
+    ) -> Result<Vec<Acknowledgment>, ProduceError> {
+        let client = match self.client.take() {
+            Some(client) => client,
+            None => Handle::start(self.settings.set("batch.size", self.batch_bytes.to_string()))
+                .map_err(ProduceError::Unavailable)?,
+        };
+        let stuck = client.listener.until_stuck();
+        let stored = tokio::select! {
+            biased;
+            stored = self.send(&client, records) => stored,
+            () = stuck => Err(unavailable(&client)),
+        }?;
+        self.client = Some(client);
+        Ok(stored)
+    }
+
+    async fn send(
+        &mut self,
+        client: &Handle<FutureProducer<Listener>>,
+        records: &[Record<'_>],
+    ) -> Result<Vec<Acknowledgment>, ProduceError> {
+        let (mut reports, mut not_queued) = (Vec::with_capacity(records.len()), None);
+        for (index, record) in records.iter().enumerate() {
+            match enqueue(client, record) {
+                Ok(report) => reports.push(report),
+                Err(error) => {
+                    not_queued = Some((index, errors::code(&error)));
+                    break;
+                }
             }
-            error => Failure::down(format!("could not start a producer: {error}")),
-        })?;
-        Ok(Self { client: Some(client), errors })
-    }
-
-    /// Resets the all-brokers-down flag, and waits until the producer can't connect to any broker.
-    pub(super) async fn all_brokers_down(&self) {
-        self.errors.send_modify(|latest| latest.has_no_broker = false);
-        let mut errors = self.errors.subscribe();
-        let is_unreachable =
-            |latest: &ConnectionError| latest.has_no_broker && !latest.reason.is_empty();
-        // The sender is a field of this producer, so the wait can't fail.
-        errors.wait_for(is_unreachable).await.ok();
-    }
-
-    /// Returns the reason that records aren't being acknowledged.
-    pub(super) fn failure(&self) -> Failure {
-        match self.errors.borrow().reason.as_str() {
-            "" => Failure::timeout(),
-            reason => Failure::down(format!("could not produce: {reason}")),
+        }
+        let (mut stored, mut rejected) = (Vec::with_capacity(records.len()), Vec::new());
+        for (index, report) in reports.into_iter().enumerate() {
+            // The timeout applies to each record, because a backlog of small record batches takes many round trips.
+            match tokio::time::timeout(RESPONSE_TIMEOUT, report).await {
+                Ok(Ok(Ok(acknowledgment))) => stored.push(acknowledgment),
+                Ok(Ok(Err((error, _)))) => match errors::code(&error) {
+                    // One rejection is fatal to the producer and fails all queued records. Only the rejected
+                    // records report the cause.
+                    Code::PurgeQueue | Code::PurgeInflight => {}
+                    code if errors::is_too_large(code) => rejected.push((index, code)),
+                    code => {
+                        return Err(ProduceError::Rejected {
+                            record: index,
+                            is_alone: false,
+                            code,
+                        });
+                    }
+                },
+                Ok(Err(_)) | Err(_) => break,
+            }
+        }
+        if rejected.len() > 1 {
+            let bytes = rejected.iter().map(|(index, _)| size(&records[*index])).sum::<usize>();
+            self.batch_bytes = (bytes.min(self.batch_bytes) / BATCH_SHRINK_FACTOR).max(1);
+        }
+        match rejected.first().copied().or(not_queued).filter(|(_, code)| *code != Code::Fatal) {
+            Some((record, code)) => {
+                Err(ProduceError::Rejected { record, is_alone: rejected.len() <= 1, code })
+            }
+            None if stored.len() < records.len() => Err(unavailable(client)),
+            None => Ok(stored),
         }
     }
 }
 
-impl Deref for Producer {
-    type Target = FutureProducer<Listener>;
-
-    fn deref(&self) -> &Self::Target {
-        self.client.as_ref().expect("the client is only taken on drop")
-    }
+fn unavailable(client: &Handle<FutureProducer<Listener>>) -> ProduceError {
+    ProduceError::Unavailable(client.listener.failure("produce"))
 }
 
-impl Drop for Producer {
-    fn drop(&mut self) {
-        // Dropping the client joins the library's threads, which may be blocked in a DNS lookup.
-        let client = self.client.take();
-        std::thread::spawn(move || drop(client));
-    }
+fn size(record: &Record<'_>) -> usize {
+    record.key.len() + record.value.as_ref().map_or(0, |value| value.len()) + RECORD_OVERHEAD_BYTES
 }
 
-/// Receives librdkafka's errors and log lines.
-pub(super) struct Listener(watch::Sender<ConnectionError>);
-
-impl ClientContext for Listener {
-    fn log(&self, _: RDKafkaLogLevel, facility: &str, line: &str) {
-        tracing::debug!(facility, line, "Kafka client");
-    }
-
-    fn error(&self, error: KafkaError, reason: &str) {
-        self.0.send_modify(|latest| match error.rdkafka_error_code() {
-            Some(RDKafkaErrorCode::AllBrokersDown) => latest.has_no_broker = true,
-            _ => reason.clone_into(&mut latest.reason),
-        });
-    }
+fn enqueue(
+    client: &FutureProducer<Listener>,
+    record: &Record<'_>,
+) -> Result<DeliveryFuture, KafkaError> {
+    let delivery = record.delivery;
+    let headers = OwnedHeaders::new_with_capacity(3)
+        .insert(Header { key: "event_id", value: Some(&delivery.event_id.to_string()) })
+        .insert(Header { key: "sequence", value: Some(&delivery.sequence.to_string()) });
+    let message = FutureRecord::<str, [u8]>::to(&record.topic.name).key(record.key.as_str());
+    let message = match &record.value {
+        Some(value) => message.payload(&value[..]).headers(
+            headers.insert(Header { key: "content-type", value: Some("application/json") }),
+        ),
+        None => message.headers(headers),
+    };
+    client.send_result(message).map_err(|(error, _)| error)
 }

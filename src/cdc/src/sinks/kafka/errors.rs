@@ -1,0 +1,244 @@
+//! Turns librdkafka's errors into failures that name the cause and a remedy.
+
+use std::sync::Arc;
+
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::consumer::ConsumerContext;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+use rdkafka::{ClientConfig, ClientContext};
+use tokio::sync::watch;
+
+use super::topic::Topic;
+use crate::sinks::{Failure, FailureClass};
+
+/// Number of NOT_ENOUGH_REPLICAS responses after which an attempt fails. The library's backoff spreads them over
+/// more than a second, so a replica that drops out briefly causes no redelivery.
+const REPLICA_ERRORS_MAX: u32 = 5;
+/// The part that NOT_ENOUGH_REPLICAS and NOT_ENOUGH_REPLICAS_AFTER_APPEND have in common in the library's wording.
+const IN_SYNC_REPLICAS: &str = "in-sync replicas";
+
+/// Remedies for connection errors, by a part of the library's message. The first match applies.
+const CONNECTION_REMEDIES: &[(&str, &str)] = &[
+    (
+        "certificate verify failed",
+        "set the sink's ca to the CA that issued the broker's certificate, which must name the broker's host",
+    ),
+    ("alert certificate required", "set the sink's client_certificate and client_key"),
+    ("alert bad certificate", "set a client_certificate and client_key that the broker trusts"),
+    ("alert unknown ca", "set a client_certificate and client_key that the broker trusts"),
+    ("Unsupported SASL mechanism", "set the sink's sasl to a mechanism that the broker supports"),
+    ("not valid in current SASL state", "remove the sink's sasl setting, or use a SASL listener"),
+    ("SASL authentication error", "check the sink's user, password and sasl setting"),
+    ("SSL handshake", "check that this port is a TLS listener, or turn off the sink's tls"),
+    ("SSL_HANDSHAKE", "check that this port is a TLS listener, or turn off the sink's tls"),
+    ("APIVERSION_QUERY", "if this port is a TLS listener, enable the sink's tls"),
+    ("Cluster authorization failed", "allow the user IdempotentWrite on the cluster"),
+];
+
+/// Returns the failure for a topic or a record that the broker rejected.
+pub(super) fn rejection(topic: &Topic, code: Code) -> Failure {
+    // Other formations' events can still be delivered if they have topics of their own.
+    let topic_class = if topic.is_shared() { FailureClass::Down } else { FailureClass::Rejected };
+    let (class, remedy) = match code {
+        code if is_too_large(code) => {
+            (FailureClass::Rejected, "; raise the topic's max.message.bytes")
+        }
+        Code::InvalidRecord => (FailureClass::Rejected, ""),
+        code if is_missing(code) => (topic_class, "; create the topic"),
+        Code::TopicAuthorizationFailed => {
+            (topic_class, "; allow the user to write to the topic, and create it if it's missing")
+        }
+        Code::InvalidTopic | Code::InvalidReplicationFactor | Code::PolicyViolation => {
+            (topic_class, "; the broker can't create the topic, so create it or choose another")
+        }
+        Code::UnsupportedCompressionType | Code::UnsupportedForMessageFormat => (
+            FailureClass::Down,
+            "; set the sink's compression to a codec that the broker accepts, such as gzip or none",
+        ),
+        Code::ClusterAuthorizationFailed => {
+            (FailureClass::Down, "; allow the user IdempotentWrite on the cluster")
+        }
+        Code::InvalidTimestamp => {
+            (FailureClass::Down, "; synchronize the clocks of the gateway and the brokers")
+        }
+        _ => (FailureClass::Down, ""),
+    };
+    Failure::new(class, format!("could not produce to {topic}: {code}{remedy}"))
+}
+
+/// Whether the error means that a topic doesn't exist.
+pub(super) fn is_missing(code: Code) -> bool {
+    matches!(code, Code::UnknownTopic | Code::UnknownTopicOrPartition)
+}
+
+/// Whether the error means that a record batch exceeds the topic's limit.
+pub(super) fn is_too_large(code: Code) -> bool {
+    matches!(code, Code::MessageSizeTooLarge | Code::MessageBatchTooLarge)
+}
+
+/// Returns the code of a library error.
+pub(super) fn code(error: &KafkaError) -> Code {
+    error.rdkafka_error_code().unwrap_or(Code::Fail)
+}
+
+/// Receives a client's errors and log lines. Requests that the library retries don't report why they are stuck.
+#[derive(Clone)]
+pub(super) struct Listener {
+    latest: watch::Sender<Latest>,
+    /// The configured brokers, separated by commas.
+    bootstrap: Arc<str>,
+}
+
+#[derive(Default)]
+struct Latest {
+    /// The latest connection error. It outlives an attempt, because the library doesn't repeat identical errors.
+    connection: String,
+    has_no_broker: bool,
+    /// The latest error in a response to a produce request of this attempt.
+    response: String,
+    replica_errors: u32,
+}
+
+impl Listener {
+    /// Builds the listener for a client with these settings.
+    pub(super) fn new(settings: &ClientConfig) -> Self {
+        let bootstrap = settings.get("bootstrap.servers").unwrap_or_default().into();
+        Self { latest: watch::Sender::default(), bootstrap }
+    }
+
+    /// Starts an attempt, and returns a future that completes when waiting any longer is pointless.
+    pub(super) fn until_stuck(&self) -> impl Future<Output = ()> + Send + '_ {
+        self.latest.send_modify(|latest| {
+            let connection = std::mem::take(&mut latest.connection);
+            *latest = Latest { connection, ..Latest::default() };
+        });
+        async {
+            let is_stuck = |latest: &Latest| {
+                (latest.has_no_broker && !latest.connection.is_empty())
+                    || latest.replica_errors >= REPLICA_ERRORS_MAX
+            };
+            // The sender is a field of this listener, so the wait can't fail.
+            self.latest.subscribe().wait_for(is_stuck).await.ok();
+        }
+    }
+
+    /// Whether the client has lost all of its connections since the last attempt started.
+    pub(super) fn has_no_broker(&self) -> bool {
+        self.latest.borrow().has_no_broker
+    }
+
+    /// Returns the reason that `action` doesn't complete.
+    pub(super) fn failure(&self, action: &str) -> Failure {
+        let latest = self.latest.borrow();
+        if !latest.response.is_empty() && !latest.has_no_broker {
+            let remedy = match latest.response.contains(IN_SYNC_REPLICAS) {
+                true => {
+                    " (NOT_ENOUGH_REPLICAS); start the missing brokers, or lower the topic's min.insync.replicas"
+                }
+                false => "",
+            };
+            return Failure::down(format!("could not produce to {}{remedy}", latest.response));
+        }
+        let reason = latest.connection.as_str();
+        if reason.is_empty() {
+            return Failure::down(format!("could not {action}: {}", Failure::timeout()));
+        }
+        Failure::down(format!("could not {action}: {reason}{}", self.connection_remedy(reason)))
+    }
+
+    /// Returns the failure for a request that returned an error.
+    pub(super) fn request_failure(&self, action: &str, error: &KafkaError) -> Failure {
+        match code(error) {
+            Code::BrokerTransportFailure | Code::OperationTimedOut | Code::AllBrokersDown => {
+                self.failure(action)
+            }
+            code => Failure::down(format!("could not {action}: {code}")),
+        }
+    }
+
+    fn connection_remedy(&self, reason: &str) -> String {
+        if let Some((_, remedy)) =
+            CONNECTION_REMEDIES.iter().find(|(part, _)| reason.contains(part))
+        {
+            return format!("; {remedy}");
+        }
+        // The message starts with `[protocol://]host:port/node: `, where the node is an ID or `bootstrap`.
+        let mut name = reason.split(": ").next().unwrap_or_default().rsplit('/');
+        match (name.next().map(str::parse::<u32>), name.next()) {
+            (Some(Ok(node)), Some(address))
+                if !self.bootstrap.split(',').any(|broker| broker == address) =>
+            {
+                format!(
+                    "; broker {node} advertises {address}, so make that address reachable from the gateway or correct the broker's advertised.listeners"
+                )
+            }
+            // A SASL listener responds to the version query, and then closes the connection without a reason.
+            (Some(Err(_)), Some(_)) if reason.contains("in state UP") => {
+                "; if this port is a SASL listener, set the sink's sasl, user and password"
+                    .to_owned()
+            }
+            _ => String::new(),
+        }
+    }
+}
+
+impl ClientContext for Listener {
+    fn log(&self, level: RDKafkaLogLevel, facility: &str, line: &str) {
+        if facility == "MSGSET"
+            && let Some(response) = produce_error(line)
+        {
+            self.latest.send_modify(|latest| {
+                latest.replica_errors += u32::from(response.contains(IN_SYNC_REPLICAS));
+                latest.response = response;
+            });
+        } else if !matches!(level, RDKafkaLogLevel::Debug) {
+            tracing::debug!(facility, line, "Kafka client");
+            // The library only logs a connection that the broker closed, as it does after a protocol mismatch.
+            if facility == "FAIL" {
+                let reason = line.split_once("]: ").map_or(line, |(_thread, reason)| reason);
+                self.latest.send_modify(|latest| reason.clone_into(&mut latest.connection));
+            }
+        }
+    }
+
+    fn error(&self, error: KafkaError, reason: &str) {
+        self.latest.send_modify(|latest| match code(&error) {
+            Code::AllBrokersDown => latest.has_no_broker = true,
+            Code::PartitionEOF | Code::GroupAuthorizationFailed => {}
+            _ => reason.clone_into(&mut latest.connection),
+        });
+    }
+}
+
+impl ConsumerContext for Listener {}
+
+/// Extracts `topic [partition]: error` from the debug line about a produce request that a broker failed.
+fn produce_error(line: &str) -> Option<String> {
+    let (head, error) = line.split_once(" encountered error: ")?;
+    let partition = head.split_once(": MessageSet")?.0.rsplit(": ").next()?;
+    let error = error.split(" (actions").next()?;
+    error.starts_with("Broker: ").then(|| format!("{partition}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::topic::Template;
+    use super::*;
+
+    #[test]
+    fn a_rejected_codec_names_the_setting() {
+        let topic = Template("changes".to_owned()).topic("field");
+        let failure = rejection(&topic, Code::UnsupportedCompressionType);
+        assert_eq!(failure.class, FailureClass::Down);
+        assert!(failure.reason.contains("the sink's compression"), "{failure}");
+    }
+
+    #[test]
+    fn a_missing_topic_is_an_outage_only_if_all_formations_share_it() {
+        let class = |template: &str| {
+            rejection(&Template(template.to_owned()).topic("field"), Code::UnknownTopic).class
+        };
+        assert_eq!(class("changes"), FailureClass::Down);
+        assert_eq!(class("changes.{app_id}"), FailureClass::Rejected);
+    }
+}

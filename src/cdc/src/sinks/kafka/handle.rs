@@ -1,0 +1,63 @@
+//! Owns librdkafka clients, and keeps their blocking calls off the async runtime.
+
+use std::ops::Deref;
+
+use rdkafka::ClientConfig;
+use rdkafka::config::FromClientConfigAndContext;
+use rdkafka::error::KafkaError;
+use tokio::sync::oneshot;
+
+use super::errors::Listener;
+use crate::sinks::Failure;
+
+/// A running client, which connects in the background.
+pub(super) struct Handle<C: Send + 'static> {
+    /// `None` only while the handle is being dropped.
+    client: Option<C>,
+    pub(super) listener: Listener,
+}
+
+impl<C: FromClientConfigAndContext<Listener> + Send + 'static> Handle<C> {
+    /// Starts a client.
+    pub(super) fn start(settings: &ClientConfig) -> Result<Self, Failure> {
+        let listener = Listener::new(settings);
+        let client = settings.create_with_context(listener.clone());
+        let client = client.map_err(|error| match error {
+            // The library's message includes the value, which may be a key.
+            KafkaError::ClientConfig(_, _, name, _) => {
+                Failure::down(format!("could not set Kafka client property {name}"))
+            }
+            error => Failure::down(format!("could not start a Kafka client: {error}")),
+        })?;
+        Ok(Self { client: Some(client), listener })
+    }
+}
+
+impl<C: Send + 'static> Deref for Handle<C> {
+    type Target = C;
+
+    fn deref(&self) -> &C {
+        self.client.as_ref().expect("the client is only taken on drop")
+    }
+}
+
+impl<C: Send + 'static> Drop for Handle<C> {
+    fn drop(&mut self) {
+        // Dropping the client joins the library's threads, which may be blocked in a DNS lookup.
+        let client = self.client.take();
+        std::thread::spawn(move || drop(client));
+    }
+}
+
+/// Runs blocking calls on a thread of their own. On the runtime's blocking pool, an abandoned call to an unreachable
+/// broker would delay shutdown until it timed out.
+pub(super) async fn on_thread<T: Send + 'static>(
+    calls: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Failure> {
+    let (sender, result) = oneshot::channel();
+    std::thread::Builder::new()
+        .name("kafka-request".to_owned())
+        .spawn(move || drop(sender.send(calls())))
+        .map_err(|error| Failure::down(format!("could not start a thread: {error}")))?;
+    result.await.map_err(|_| Failure::down("the Kafka client panicked"))
+}

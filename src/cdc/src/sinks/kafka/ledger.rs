@@ -1,0 +1,196 @@
+//! What the brokers have acknowledged, and its form as a checkpoint.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use peat_gateway_state::command::RepairFrom;
+use peat_gateway_state::record::CHECKPOINT_BYTES_MAX;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use super::topic::{Template, Topic};
+use crate::sinks::{Failure, Loss};
+
+/// Two facts about a partition that stay true unless it loses records. Appending can't change them, and neither can
+/// retention, compaction or DeleteRecords, which remove records but never reuse their offsets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Mark {
+    /// The partition's end offset is at least this: the last acknowledged offset plus one.
+    pub(super) end: i64,
+    /// Every record before this offset is older than `time_ms`. That exposes a loss even after new records have
+    /// refilled the offsets. It equals `end`, unless another producer's clock is ahead.
+    pub(super) older_before: i64,
+    /// A Unix time just after that of the last acknowledged record.
+    pub(super) time_ms: i64,
+}
+
+/// A topic and a partition number.
+pub(super) type Partition = (Topic, i32);
+
+/// The marks of all partitions that a sink has written to.
+pub(super) struct Ledger {
+    template: Template,
+    /// A digest of the gateway's lineage.
+    lineage: String,
+    /// A digest of the Kafka cluster's ID, once it is known.
+    cluster: Option<String>,
+    pub(super) marks: BTreeMap<Partition, Mark>,
+    /// The loss that was found. It is reported until the destination is reopened.
+    lost: Option<Failure>,
+}
+
+/// A [`Ledger`] as it is committed. It doesn't name the writer, because the marks stay true after a seek.
+#[derive(Serialize, Deserialize)]
+struct Checkpoint {
+    topic: String,
+    lineage: String,
+    cluster: Option<String>,
+    /// By formation: the partition, `end`, `end - older_before` and `time_ms`.
+    marks: BTreeMap<String, Vec<(i32, i64, i64, i64)>>,
+}
+
+impl Ledger {
+    /// Restores the ledger from a checkpoint. One for another topic or sink type is ignored.
+    pub(super) fn open(template: Template, lineage: &str, checkpoint: Option<&str>) -> Self {
+        let stored = checkpoint.and_then(|text| serde_json::from_str::<Checkpoint>(text).ok());
+        let stored = stored.filter(|stored| stored.topic == template.0);
+        let (lineage, marks) = (digest(lineage), BTreeMap::new());
+        let mut ledger = Self { template, lineage, cluster: None, marks, lost: None };
+        let Some(stored) = stored.filter(|stored| !stored.marks.is_empty()) else { return ledger };
+        if stored.lineage != ledger.lineage {
+            let reason =
+                "the gateway was restored, so Kafka may hold events that the gateway no longer has";
+            ledger.record_loss(reason, RepairFrom::Snapshot);
+        }
+        ledger.cluster = stored.cluster;
+        for (formation, marks) in stored.marks {
+            for (partition, end, gap, time_ms) in marks {
+                let mark = Mark { end, older_before: end.saturating_sub(gap), time_ms };
+                ledger.marks.insert((ledger.template.topic(&formation), partition), mark);
+            }
+        }
+        ledger
+    }
+
+    /// Fails if a loss was found.
+    pub(super) fn check(&self) -> Result<(), Failure> {
+        self.lost.clone().map_or(Ok(()), Err)
+    }
+
+    /// Records a loss, unless one was already found.
+    pub(super) fn record_loss(&mut self, reason: &str, from: RepairFrom) {
+        // The repair rewrites every topic, so it starts without marks.
+        let checkpoint = Some(json(&self.without_marks()));
+        self.lost.get_or_insert_with(|| Failure::lost(reason, Loss { from, checkpoint }));
+    }
+
+    /// Records the ID of the cluster that responded. Another cluster doesn't have what this one acknowledged.
+    pub(super) fn record_cluster(&mut self, id: &str) {
+        let known = self.cluster.replace(digest(id));
+        if known.is_some() && known != self.cluster && !self.marks.is_empty() {
+            let reason = format!(
+                "the Kafka cluster {id} isn't the one that acknowledged the sink's earlier events"
+            );
+            self.record_loss(&reason, RepairFrom::Origin);
+        }
+    }
+
+    /// Returns the checkpoint, or `None` after a loss.
+    ///
+    /// If not all marks fit, each topic's newest comes first, because one mark exposes a recreated topic. The others
+    /// follow by age, because a truncation removes the newest records.
+    pub(super) fn checkpoint(&self) -> Option<String> {
+        self.check().ok()?;
+        let mut marks: Vec<_> = self.marks.iter().collect();
+        marks.sort_by_key(|((topic, _), mark)| (topic, Reverse(mark.time_ms)));
+        let mut ranked: Vec<_> = marks
+            .chunk_by(|((one, _), _), ((next, _), _)| one == next)
+            .flat_map(|of_topic| of_topic.iter().enumerate())
+            .collect();
+        ranked.sort_by_key(|(rank, (_, mark))| (*rank > 0, Reverse(mark.time_ms)));
+        let mut checkpoint = self.without_marks();
+        let mut bytes = json(&checkpoint).len();
+        for (rank, ((topic, partition), mark)) in ranked {
+            let entry = (*partition, mark.end, mark.end - mark.older_before, mark.time_ms);
+            bytes += json(&entry).len() + ",".len();
+            if rank == 0 {
+                bytes += topic.formation.len() + r#""":[]"#.len();
+            }
+            if bytes > CHECKPOINT_BYTES_MAX {
+                break;
+            }
+            checkpoint.marks.entry(topic.formation.clone()).or_default().push(entry);
+        }
+        Some(json(&checkpoint))
+    }
+
+    fn without_marks(&self) -> Checkpoint {
+        Checkpoint {
+            topic: self.template.0.clone(),
+            lineage: self.lineage.clone(),
+            cluster: self.cluster.clone(),
+            marks: BTreeMap::new(),
+        }
+    }
+}
+
+/// Returns a short text of fixed length that identifies `text`.
+fn digest(text: &str) -> String {
+    hex::encode(&Sha256::digest(text)[..8])
+}
+
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("strings and numbers always serialize")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn open(topic: &str, lineage: &str, checkpoint: Option<&str>) -> Ledger {
+        Ledger::open(Template(topic.to_owned()), lineage, checkpoint)
+    }
+
+    fn filled(formations: i64, partitions: i32) -> Ledger {
+        let mut ledger = open("t.{app_id}", "first", None);
+        ledger.record_cluster("one");
+        for formation in 0..formations {
+            for partition in 0..partitions {
+                let topic = ledger.template.topic(&format!("formation-{formation}"));
+                let time_ms = 1_800_000_000_000 + formation;
+                let mark = Mark { end: 1_000_000, older_before: 999_990, time_ms };
+                ledger.marks.insert((topic, partition), mark);
+            }
+        }
+        ledger
+    }
+
+    #[test]
+    fn a_checkpoint_restores_the_marks_of_the_same_topic_only() {
+        let ledger = filled(3, 4);
+        let checkpoint = ledger.checkpoint();
+        assert_eq!(open("t.{app_id}", "first", checkpoint.as_deref()).marks, ledger.marks);
+        assert!(open("other", "first", checkpoint.as_deref()).marks.is_empty());
+    }
+
+    #[test]
+    fn a_full_checkpoint_keeps_a_mark_of_each_topic() {
+        let checkpoint = filled(30, 100).checkpoint().unwrap();
+        assert!(checkpoint.len() <= CHECKPOINT_BYTES_MAX);
+        assert_eq!(checkpoint.matches("formation-").count(), 30);
+        assert!(filled(1000, 2).checkpoint().unwrap().len() <= CHECKPOINT_BYTES_MAX);
+    }
+
+    #[test]
+    fn another_cluster_or_lineage_is_a_loss_that_one_repair_resolves() {
+        let mut moved = filled(1, 1);
+        let restored = open("t.{app_id}", "second", moved.checkpoint().as_deref());
+        moved.record_cluster("two");
+        for (ledger, lineage) in [(moved, "first"), (restored, "second")] {
+            let loss = ledger.check().unwrap_err().loss.unwrap();
+            let mut repaired = open("t.{app_id}", lineage, loss.checkpoint.as_deref());
+            repaired.record_cluster("two");
+            assert!(repaired.check().is_ok());
+        }
+    }
+}

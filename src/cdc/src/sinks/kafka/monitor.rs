@@ -1,0 +1,267 @@
+//! Detects that the brokers no longer have what they acknowledged, by comparing the ledger's marks with them.
+//!
+//! A mark stays true forever, so a comparison may run during a delivery. A write replaces a mark without any request
+//! if its records directly follow the marked ones. Otherwise, the old mark is compared first.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use peat_gateway_state::command::RepairFrom;
+use peat_gateway_state::ids::AppId;
+use rdkafka::consumer::Consumer;
+use rdkafka::error::KafkaResult;
+use rdkafka::producer::future_producer::Delivery as Acknowledgment;
+use rdkafka::{ClientConfig, Offset};
+use tokio::time::Instant;
+
+use super::handle::on_thread;
+use super::inspector::{self, Client, Inspector, Partitions};
+use super::ledger::{Ledger, Mark, Partition};
+use super::record::Record;
+use super::topic::{Template, Topic};
+use crate::sinks::{Failure, OpenContext};
+
+/// Interval between reads of the cluster ID while the brokers stay reachable. The library leaks each ID it returns.
+const CLUSTER_ID_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Compares a sink's ledger with the brokers.
+pub(super) struct Monitor {
+    inspector: Inspector,
+    /// `None` if the destination can't be repaired.
+    ledger: Option<Mutex<Ledger>>,
+    cluster_read_at: Mutex<Option<Instant>>,
+    has_formation: Arc<dyn Fn(&AppId) -> bool + Send + Sync>,
+}
+
+/// The records of one write in one partition.
+struct Written {
+    first: i64,
+    count: i64,
+    /// The partition's mark, provided that no earlier record is newer than these.
+    mark: Mark,
+}
+
+impl Monitor {
+    /// Builds the monitor without connecting.
+    pub(super) fn new(
+        connection: &ClientConfig,
+        template: &Template,
+        context: &OpenContext<'_>,
+    ) -> Self {
+        let open = |lineage| Ledger::open(template.clone(), lineage, context.checkpoint.as_deref());
+        Self {
+            inspector: Inspector::new(connection),
+            ledger: context.lineage.as_deref().map(open).map(Mutex::new),
+            cluster_read_at: Mutex::default(),
+            has_formation: Arc::clone(&context.has_formation),
+        }
+    }
+
+    /// See [`Destination::checkpoint`](crate::sinks::Destination::checkpoint).
+    pub(super) fn checkpoint(&self) -> Option<String> {
+        self.ledger()?.checkpoint()
+    }
+
+    /// Fails if a loss was found.
+    pub(super) fn check(&self) -> Result<(), Failure> {
+        self.ledger().map_or(Ok(()), |ledger| ledger.check())
+    }
+
+    /// Returns the topics that have marks. Forgets those of deleted formations, which an operator may delete too.
+    pub(super) async fn marked_topics(&self) -> Result<Vec<Topic>, Failure> {
+        let mut topics: Vec<_> =
+            self.marks(|_| true).into_iter().map(|((topic, _), _)| topic).collect();
+        topics.dedup();
+        let has_formation = Arc::clone(&self.has_formation);
+        let is_in_use = move |topic: &Topic| {
+            topic.is_shared() || has_formation(&AppId::from_trusted(&topic.formation))
+        };
+        let (in_use, unused): (Vec<_>, Vec<_>) =
+            on_thread(move || topics.into_iter().partition(is_in_use)).await?;
+        if let Some(mut ledger) = self.ledger() {
+            ledger.marks.retain(|(topic, _), _| !unused.contains(topic));
+        }
+        Ok(in_use)
+    }
+
+    /// Returns the topics' partitions, or a loss if one of them contradicts its mark.
+    ///
+    /// A missing topic is a loss only once it exists again. A repair couldn't write to it before then.
+    pub(super) async fn survey(
+        &self,
+        topics: Vec<Topic>,
+    ) -> Result<BTreeMap<Topic, Partitions>, Failure> {
+        self.check()?;
+        let marks = self.marks(|(topic, _)| topics.contains(topic));
+        // A failure leaves this empty, so the ID is read again after every outage.
+        let read_at = lock(&self.cluster_read_at).take();
+        let read_at = read_at.filter(|at| at.elapsed() < CLUSTER_ID_INTERVAL);
+        let requests = move |client: &Client| {
+            let found = inspector::partitions(client, &topics)?;
+            let cluster = match read_at {
+                None => client.client().fetch_cluster_id(Duration::ZERO),
+                Some(_) => None,
+            };
+            let loss = compare(client, &found, marks)?;
+            Ok((found, cluster, loss))
+        };
+        let (found, cluster, loss) = self.inspector.run("reach the brokers", requests).await?;
+        *lock(&self.cluster_read_at) = read_at.or_else(|| cluster.as_ref().map(|_| Instant::now()));
+        if let Some((mut ledger, cluster)) = self.ledger().zip(cluster) {
+            ledger.record_cluster(&cluster);
+        }
+        self.report(loss).map(|()| found)
+    }
+
+    /// Advances the marks past acknowledged records. Fails if their offsets reveal a loss.
+    pub(super) async fn record(
+        &self,
+        records: &[Record<'_>],
+        stored: &[Acknowledgment],
+    ) -> Result<(), Failure> {
+        let (old, mut new) = self.advance(records, stored);
+        self.check()?;
+        if new.is_empty() {
+            return Ok(());
+        }
+        let requests = move |client: &Client| {
+            let loss = find_rewritten(client, &old)?;
+            let Some(newer) = first_newer(client, &new)? else { return Ok((loss, Vec::new())) };
+            for ((_, mark), newer) in new.iter_mut().zip(newer) {
+                mark.older_before = newer.map_or(mark.end, |offset| offset.min(mark.end));
+            }
+            Ok((loss, new))
+        };
+        // The records are stored, so a failed request must not fail the delivery. The old marks' times stay in force.
+        let Ok((loss, new)) = self.inspector.run("look up offsets", requests).await else {
+            return Ok(());
+        };
+        self.report(loss)?;
+        if let Some(mut ledger) = self.ledger() {
+            ledger.marks.extend(new);
+        }
+        Ok(())
+    }
+
+    /// Advances the marks as far as the acknowledgments prove. For partitions that may hold other producers' records,
+    /// returns the old marks and the proposed ones.
+    fn advance(&self, records: &[Record<'_>], stored: &[Acknowledgment]) -> (Marks, Marks) {
+        let (mut old, mut new) = (Vec::new(), Vec::new());
+        let Some(mut ledger) = self.ledger() else { return (old, new) };
+        for ((topic, number), written) in summarize(records, stored) {
+            let partition = (topic.clone(), number);
+            let known = ledger.marks.get(&partition).copied().unwrap_or_default();
+            if written.first < known.end {
+                let reason = truncated(&partition, written.first, known);
+                ledger.record_loss(&reason, RepairFrom::Origin);
+                break;
+            }
+            let mut mark =
+                Mark { time_ms: written.mark.time_ms.max(known.time_ms), ..written.mark };
+            if known.older_before + written.count != mark.end {
+                old.push((partition.clone(), known));
+                new.push((partition.clone(), mark));
+                mark = Mark { end: mark.end, ..known };
+            }
+            ledger.marks.insert(partition, mark);
+        }
+        (old, new)
+    }
+
+    fn report(&self, loss: Option<String>) -> Result<(), Failure> {
+        if let Some((mut ledger, reason)) = self.ledger().zip(loss) {
+            ledger.record_loss(&reason, RepairFrom::Origin);
+        }
+        self.check()
+    }
+
+    fn marks(&self, is_wanted: impl Fn(&Partition) -> bool) -> Marks {
+        let Some(ledger) = self.ledger() else { return Vec::new() };
+        let wanted = ledger.marks.iter().filter(|(partition, _)| is_wanted(partition));
+        wanted.map(|(partition, mark)| (partition.clone(), *mark)).collect()
+    }
+
+    fn ledger(&self) -> Option<MutexGuard<'_, Ledger>> {
+        self.ledger.as_ref().map(lock)
+    }
+}
+
+type Marks = Vec<(Partition, Mark)>;
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn summarize<'r>(
+    records: &'r [Record<'_>],
+    stored: &[Acknowledgment],
+) -> BTreeMap<(&'r Topic, i32), Written> {
+    let mut partitions = BTreeMap::new();
+    // A broker may acknowledge a retried record without its offset.
+    for (record, stored) in records.iter().zip(stored).filter(|(_, stored)| stored.offset >= 0) {
+        let empty = Written { first: stored.offset, count: 0, mark: Mark::default() };
+        let written = partitions.entry((&record.topic, stored.partition)).or_insert(empty);
+        let time_ms = written.mark.time_ms.max(stored.timestamp.to_millis().unwrap_or(0) + 1);
+        written.count += 1;
+        written.mark = Mark { end: stored.offset + 1, older_before: stored.offset + 1, time_ms };
+    }
+    partitions
+}
+
+/// Returns a description of the first contradiction between the marks and the available partitions. Blocks.
+fn compare(
+    client: &Client,
+    topics: &BTreeMap<Topic, Partitions>,
+    marks: Marks,
+) -> KafkaResult<Option<String>> {
+    let mut available = Vec::new();
+    for ((topic, number), mark) in marks {
+        let Some(Ok(partitions)) = topics.get(&topic) else { continue };
+        match partitions.get(&number) {
+            Some(true) => available.push(((topic, number), mark)),
+            Some(false) => {}
+            None => {
+                return Ok(Some(format!(
+                    "topic {topic} no longer has partition {number}; it was recreated"
+                )));
+            }
+        }
+    }
+    let queries = available.iter().map(|((topic, number), _)| (topic, *number, Offset::End));
+    let ends = inspector::offsets(client, queries)?.unwrap_or_default();
+    for ((partition, mark), end) in available.iter().zip(ends) {
+        if let Some(end) = end.filter(|end| *end < mark.end) {
+            return Ok(Some(truncated(partition, end, *mark)));
+        }
+    }
+    find_rewritten(client, &available)
+}
+
+/// Returns a description of the first partition in which newer records have taken marked offsets. Blocks.
+fn find_rewritten(client: &Client, marks: &[(Partition, Mark)]) -> KafkaResult<Option<String>> {
+    let newer = first_newer(client, marks)?.unwrap_or_default();
+    Ok(marks.iter().zip(newer).find_map(|(((topic, number), mark), newer)| {
+        let offset = newer.filter(|offset| *offset < mark.older_before)?;
+        Some(format!(
+            "partition {number} of {topic} has other records from offset {offset} than the ones it acknowledged; the topic was recreated, restored or truncated"
+        ))
+    }))
+}
+
+/// Returns the offset of the first record that isn't older than each mark. Blocks.
+fn first_newer(
+    client: &Client,
+    marks: &[(Partition, Mark)],
+) -> KafkaResult<Option<Vec<Option<i64>>>> {
+    let queries =
+        marks.iter().map(|((topic, number), mark)| (topic, *number, Offset::Offset(mark.time_ms)));
+    inspector::offsets(client, queries)
+}
+
+fn truncated((topic, number): &Partition, end: i64, mark: Mark) -> String {
+    format!(
+        "partition {number} of {topic} went back from offset {} to {end}; the topic was recreated, restored or truncated",
+        mark.end
+    )
+}

@@ -1,0 +1,131 @@
+//! Converts events to Kafka records, and back.
+//!
+//! ```text
+//!            key                             value                  after a deletion
+//!  patches   <document>                      the event              nothing
+//!  state     <org>/<formation>/<document>    the event              a tombstone
+//!  Debezium  a struct with the three IDs     Debezium's envelope    a tombstone
+//! ```
+
+use bytes::Bytes;
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::record::Payload;
+use serde::{Deserialize, Serialize};
+
+use super::config::KafkaSink;
+use super::debezium;
+use super::topic::{Template, Topic};
+use crate::sinks::{AUDIT_KIND, Delivery, Failure, FailureClass, Stored, StoredContent, TEST_KIND};
+
+/// A record to produce.
+pub(super) struct Record<'d> {
+    pub(super) delivery: &'d Delivery,
+    pub(super) topic: Topic,
+    pub(super) key: String,
+    /// `None` for a tombstone.
+    pub(super) value: Option<Bytes>,
+}
+
+/// The form of a sink's records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    Patches,
+    State,
+    Debezium,
+}
+
+/// The IDs that identify a document.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Ids {
+    pub(super) org_id: String,
+    pub(super) app_id: String,
+    pub(super) document_id: String,
+}
+
+/// The field of a `state` event that decides whether a tombstone follows.
+#[derive(Deserialize)]
+struct Operation<'a> {
+    op: &'a str,
+}
+
+/// The fields by which a plain record is recognized as an event.
+#[derive(Deserialize)]
+struct Plain {
+    org_id: String,
+    app_id: String,
+    document_id: String,
+    kind: String,
+}
+
+impl Format {
+    /// Returns the format for a sink's settings.
+    pub(super) fn of(sink: &KafkaSink, payload: Payload) -> Self {
+        match payload {
+            Payload::Patches => Self::Patches,
+            Payload::State if sink.needs_state_payload() => Self::Debezium,
+            Payload::State => Self::State,
+        }
+    }
+
+    /// Returns the records for a batch, in order.
+    pub(super) fn encode<'d>(
+        self,
+        org: &OrgId,
+        template: &Template,
+        batch: &'d [Delivery],
+    ) -> Result<Vec<Record<'d>>, Failure> {
+        let mut records = Vec::with_capacity(batch.len());
+        for delivery in batch {
+            let topic = template.topic(delivery.app.as_str());
+            let (key, value, is_deletion) = self.parts(org, delivery).map_err(|error| {
+                let reason = format!("could not convert the event to a Kafka record: {error}");
+                Failure::new(FailureClass::Rejected, reason)
+            })?;
+            let tombstone = is_deletion.then(|| Record {
+                delivery,
+                topic: topic.clone(),
+                key: key.clone(),
+                value: None,
+            });
+            records.push(Record { delivery, topic, key, value: Some(value) });
+            records.extend(tombstone);
+        }
+        Ok(records)
+    }
+
+    /// Returns an event's key and value, and whether a tombstone follows.
+    fn parts(self, org: &OrgId, delivery: &Delivery) -> serde_json::Result<(String, Bytes, bool)> {
+        let Delivery { app, document, body, kind, .. } = delivery;
+        if self == Self::Patches || *kind == AUDIT_KIND {
+            return Ok((document.to_string(), body.clone(), false));
+        }
+        if self == Self::Debezium {
+            return debezium::encode(body);
+        }
+        let Operation { op } = serde_json::from_slice(body)?;
+        Ok((format!("{org}/{app}/{document}"), body.clone(), op == "delete"))
+    }
+}
+
+/// Returns what a record of any format holds, or `None` if it isn't about a document of this organization.
+pub(super) fn decode(org: &OrgId, key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Stored> {
+    let (ids, content) = match (key.and_then(debezium::decode_key), value) {
+        (Some(ids), None) => (ids, StoredContent::Deleted),
+        (Some(ids), Some(value)) => (ids, debezium::decode_value(value)?),
+        (None, None) => {
+            let mut parts = std::str::from_utf8(key?).ok()?.splitn(3, '/').map(str::to_owned);
+            let (org_id, app_id, document_id) = (parts.next()?, parts.next()?, parts.next()?);
+            (Ids { org_id, app_id, document_id }, StoredContent::Deleted)
+        }
+        (None, Some(value)) => {
+            let Plain { org_id, app_id, document_id, kind } = serde_json::from_slice(value).ok()?;
+            let event = (kind != TEST_KIND).then(|| Bytes::copy_from_slice(value))?;
+            (Ids { org_id, app_id, document_id }, StoredContent::Event(event))
+        }
+    };
+    (ids.org_id == org.as_str()).then_some(Stored {
+        app: AppId::parse(&ids.app_id).ok()?,
+        document: DocumentKey::parse(&ids.document_id).ok()?,
+        content,
+    })
+}
