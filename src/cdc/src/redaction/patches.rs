@@ -6,7 +6,8 @@
 //! | at or below a dropped field | removed |
 //! | at or below a hashed field | removed, unless it deletes the field. A `put` of the new hash is appended. |
 //!
-//! A hash can't be computed from the patches, because they build a text, list or map in several steps.
+//! Marks are always removed. A hash can't be computed from the patches, because they build a text, list or map
+//! in several steps.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -104,6 +105,11 @@ impl Redactor {
         out: &mut String,
     ) -> Option<()> {
         let action = patch.get("action")?.string().filter(|action| ACTIONS.contains(&&**action))?;
+        // Automerge 0.12 merges consecutive marks of different texts into the first text's patch, so a mark's value
+        // may come from a redacted field whatever its path. Marks aren't part of the document's JSON.
+        if action == "mark" {
+            return Some(());
+        }
         let step = |step: &Node<'j>| {
             step.string().map(Step::Key).or_else(|| step.text.parse().ok().map(Step::Index))
         };

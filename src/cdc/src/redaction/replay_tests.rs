@@ -92,7 +92,10 @@ fn apply(document: &mut Value, patch: &Value) -> Option<()> {
         return Some(());
     }
     let index = |step: &Value| usize::try_from(step.as_u64()?).ok();
-    let (last, parents) = patch["path"].as_array()?.split_last()?;
+    let Some((last, parents)) = patch["path"].as_array()?.split_last() else {
+        *document = value.clone();
+        return (action == "put").then_some(());
+    };
     let parent = parents.iter().try_fold(document, |at, step| match step.as_str() {
         Some(key) => at.get_mut(key),
         None => at.get_mut(index(step)?),

@@ -88,6 +88,12 @@ fn versions_and_whole_document_patches_are_redacted() {
 }
 
 #[test]
+fn marks_are_removed_because_automerge_may_attribute_them_to_another_text() {
+    let patches = br#"[{"action":"mark","path":["note"],"marks":[{"name":"link","value":"Ada"}]}]"#;
+    assert_eq!(text(redactor(&["bio"], &[]).patches(patches, b"{}")), "[]");
+}
+
+#[test]
 fn a_hash_follows_its_element_when_a_later_patch_moves_it() {
     let patches = br#"[{"action":"splice_text","path":["crew",1,"name",2],"value":"a"},
         {"action":"delete","path":["crew",0],"length":1}]"#;
