@@ -24,7 +24,7 @@ struct Arguments {
 enum Command {
     /// Show which faults this machine supports
     Doctor,
-    /// Kill, pause and partition the leader, then cut power to all nodes (under a minute)
+    /// Kill, pause and partition the leader, roll back Redis and Postgres, then cut power to all nodes (under a minute)
     Smoke(Options),
     /// Run every fault class against five nodes (five minutes)
     Ci(Options),

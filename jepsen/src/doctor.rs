@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
+use crate::harness::destinations::Product;
 use crate::harness::disk::Disk;
 use crate::harness::{cgroup, command, isolation, system};
 use crate::terminal::print_line;
@@ -14,7 +15,7 @@ use crate::terminal::print_line;
 type Probe = fn() -> Result<()>;
 
 /// Each mechanism, the faults that need it, and its probe.
-const PROBES: [(&str, &str, Probe); 11] = [
+const PROBES: [(&str, &str, Probe); 14] = [
     ("network namespaces and TAP devices", "everything", network),
     (
         "loop-mounted ext4 with forced shutdown",
@@ -29,6 +30,9 @@ const PROBES: [(&str, &str, Probe); 11] = [
     ("control group freezer", "pause", || group("freezer")),
     ("ext4 error injection", "read-only", filesystem_errors),
     ("nats-server", "delivery to JetStream", || program("nats-server")),
+    ("Kafka and kcat", "destination-rollback", || Product::Kafka.check_installed()),
+    ("redis-server and redis-cli", "destination-rollback", || Product::Redis.check_installed()),
+    ("Postgres and psql", "destination-rollback", || Product::Postgres.check_installed()),
     ("prlimit", "starve", || program("prlimit")),
 ];
 

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail};
 use clap::ValueEnum;
 
 use crate::check::Verdict;
+use crate::harness::destinations::Product;
 use crate::harness::isolation;
 use crate::history;
 use crate::nemesis::{Class, PlannedFault, Schedule, schedule};
@@ -40,10 +41,19 @@ pub(crate) fn settings(options: &Options, mode: &str, seed: u64) -> Result<Setti
         pause_ms: 30,
         mesh_nodes: 2,
         mesh_rate: 40,
+        destinations: destinations(options, Product::value_variants()),
         schedule: Schedule::default(),
         required: Vec::new(),
         mutant: None,
     })
+}
+
+/// Returns the requested destinations, or else the mode's `usual` ones if the gateway can deliver to them.
+pub(crate) fn destinations(options: &Options, usual: &[Product]) -> Vec<Product> {
+    // An earlier build may not know the payload `state`.
+    let is_supported = cfg!(feature = "full") && options.previous.is_none();
+    let usual = if is_supported { usual } else { &[] };
+    options.destinations.as_deref().unwrap_or(usual).to_vec()
 }
 
 fn seed(options: &Options) -> Result<u64> {
@@ -94,7 +104,7 @@ fn report(results: &Results, directory: &Path) -> Result<()> {
         });
         let verdict = word(finding.verdict);
         let checked = format!("{} {}", finding.checked, finding.unit);
-        print_line(&format!("{verdict:8}{:11}{}", finding.checker, message.unwrap_or(checked)))?;
+        print_line(&format!("{verdict:8}{:14}{}", finding.checker, message.unwrap_or(checked)))?;
     }
     let figures = &results.figures;
     print_line(&format!(
@@ -119,15 +129,18 @@ fn run_directory(options: &Options, mode: &str, seed: u64) -> PathBuf {
     options.out.join(format!("{mode}-{seed}"))
 }
 
-/// Kills, pauses and partitions the leader, injects a sink fault, and cuts power to all nodes
-/// simultaneously.
+/// Kills, pauses and partitions the leader, injects a sink fault, rolls back Redis and Postgres, and cuts power to
+/// all nodes simultaneously.
 ///
 /// # Errors
 /// See [`attempt`].
 pub fn smoke(options: &Options) -> Result<Verdict> {
     let mut settings = settings(options, "smoke", options.seed.unwrap_or(1))?;
     settings.warm_up_s = 2;
+    // Kafka takes too long to start.
+    settings.destinations = destinations(options, &[Product::Redis, Product::Postgres]);
     settings.schedule = smoke_schedule(settings.seed);
+    settings.schedule.destinations.truncate(settings.destinations.len());
     settings.chaos_s = 17;
     settings.required = settings.schedule.all().iter().map(|planned| planned.class).collect();
     once(&settings, options)
@@ -150,6 +163,9 @@ pub(crate) fn smoke_schedule(seed: u64) -> Schedule {
             fault(Class::PowerCut, Some("all"), 12_500, 200),
         ],
         around: vec![fault(Class::Sink, None, 5_000, 3_000)],
+        destinations: [0, 4_000, 8_000]
+            .map(|at_ms| fault(Class::DestinationRollback, None, at_ms, 500))
+            .into(),
     }
 }
 
@@ -166,6 +182,9 @@ pub fn ci(options: &Options) -> Result<Verdict> {
     settings.schedule = schedule(&classes, settings.chaos_s * 1_000, &mut random);
     settings.required =
         if options.faults.is_empty() { MERGE_GATE_CLASSES.to_vec() } else { classes };
+    if options.faults.is_empty() && !settings.destinations.is_empty() {
+        settings.required.push(Class::DestinationRollback);
+    }
     once(&settings, options)
 }
 

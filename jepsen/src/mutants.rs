@@ -7,7 +7,7 @@
 use anyhow::{Result, bail};
 
 use crate::check::Verdict;
-use crate::modes::{attempt, settings};
+use crate::modes::{attempt, destinations, settings};
 use crate::nemesis::{Class, schedule};
 use crate::random::Random;
 use crate::terminal::{Options, print_line};
@@ -175,6 +175,7 @@ fn inject(mutant: &Mutant, options: &Options) -> Result<Option<(String, f64)>> {
         let seed = options.seed.unwrap_or(1) + number;
         let mut settings = settings(options, "mutant", seed)?;
         settings.mutant = Some(mutant.name.to_owned());
+        settings.destinations = destinations(options, &[]);
         settings.chaos_s = options.seconds.unwrap_or(CHAOS_S);
         let length_ms = settings.chaos_s * 1_000;
         settings.schedule = schedule(mutant.faults, length_ms, &mut Random::seeded(seed));

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::harness::destinations::Product;
 use crate::nemesis::{Class, Schedule};
 
 /// The inputs of a run, stored with the results so that the run can be repeated.
@@ -31,6 +32,9 @@ pub struct Settings {
     pub mesh_nodes: usize,
     /// Changes per second written by each mesh node.
     pub mesh_rate: u32,
+    /// The servers that receive the payload `state`, besides the sinks that every run has.
+    #[serde(default)]
+    pub destinations: Vec<Product>,
     /// The faults of the run, with their times.
     pub schedule: Schedule,
     /// The classes of faults that must have been installed for the verdict `true`.

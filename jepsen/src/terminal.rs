@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use clap::Args;
 
+use crate::harness::destinations::Product;
 use crate::nemesis::Class;
 
 #[doc(hidden)]
@@ -35,6 +36,9 @@ pub struct Options {
     /// Inject only these fault classes
     #[arg(long, value_delimiter = ',')]
     pub faults: Vec<Class>,
+    /// Deliver the payload `state` to only these servers, or to none if no value is given
+    #[arg(long, value_delimiter = ',', num_args = 0..)]
+    pub destinations: Option<Vec<Product>>,
 }
 
 /// Writes a line of results to stdout. Diagnostics go to stderr instead.

@@ -33,4 +33,10 @@ fn smoke_run_installs_every_fault_and_finds_no_violation() {
         serde_json::from_slice(&std::fs::read(results).expect("results")).expect("JSON");
     assert_eq!(results.verdict, Verdict::True);
     assert!(results.figures.faults.iter().all(|fault| fault.outcome == "installed"));
+    if cfg!(feature = "full") {
+        let faults = results.figures.faults.iter();
+        assert_eq!(faults.filter(|fault| fault.class == "destination-rollback").count(), 2);
+    } else {
+        println!("NOT RUN: rollbacks of Redis and Postgres (they need the feature `full`)");
+    }
 }

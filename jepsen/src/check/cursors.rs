@@ -1,8 +1,10 @@
-//! Checks that a cursor never moves backward, and never advances past what its sink has acknowledged.
+//! Checks that a cursor moves backward only in a recorded repair, and never advances past what its sink has
+//! acknowledged.
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::Finding;
+use super::repairs::Repairs;
 use crate::history::{CursorSeen, Event, Payload};
 
 pub(super) fn check(events: &[Event]) -> Finding {
@@ -10,6 +12,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
     let mut newest: BTreeMap<&str, (&CursorSeen, u64)> = BTreeMap::new();
     // The sequence numbers that each live sink has acknowledged, including the contiguous prefix.
     let mut acknowledged: HashMap<&str, Acknowledged> = HashMap::new();
+    let mut repairs: HashMap<&str, Repairs<'_>> = HashMap::new();
     for event in events {
         match &event.what {
             Payload::Delivery(delivery) if delivery.live => {
@@ -23,7 +26,9 @@ pub(super) fn check(events: &[Event]) -> Finding {
                 if let Some((before, seen)) = newest.get(cursor.sink.as_str())
                     && before.log <= cursor.log
                 {
-                    check_regression(before, cursor, &[*seen, event.index], &mut finding);
+                    let repairs = repairs.entry(&cursor.sink);
+                    let repairs = repairs.or_insert_with(|| Repairs::of(&cursor.sink, events));
+                    check_regression(before, cursor, repairs, &[*seen, event.index], &mut finding);
                 }
                 if newest.get(cursor.sink.as_str()).is_none_or(|(b, _)| b.log <= cursor.log) {
                     newest.insert(&cursor.sink, (cursor, event.index));
@@ -38,8 +43,16 @@ pub(super) fn check(events: &[Event]) -> Finding {
     finding.unknown_if_empty()
 }
 
-fn check_regression(before: &CursorSeen, now: &CursorSeen, events: &[u64], finding: &mut Finding) {
-    if now.acknowledged < before.acknowledged {
+fn check_regression(
+    before: &CursorSeen,
+    now: &CursorSeen,
+    repairs: &mut Repairs<'_>,
+    events: &[u64],
+    finding: &mut Finding,
+) {
+    if now.acknowledged < before.acknowledged
+        && !repairs.take_rewind((before.log, before.acknowledged), (now.log, now.acknowledged))
+    {
         let message = format!(
             "the cursor of {} went from {} at index {} back to {} at {}",
             now.sink, before.acknowledged, before.log, now.acknowledged, now.log

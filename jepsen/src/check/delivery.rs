@@ -2,11 +2,19 @@
 //!
 //! The source of truth is what the mesh nodes saved themselves: every change of every full-history
 //! document, in order. The gateway is not queried.
+//!
+//! After a rollback, a destination may receive later events before the lost ones, or a snapshot in their place.
+//! Both are allowed only if the sink has recorded a repair, and the later events must then follow again.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::Finding;
+use super::repairs::Repairs;
 use crate::history::{Delivery, Event, Payload, Written, phase};
+
+/// The hashes of each document's changes in the order of arrival, with their indexes in the history. A change that
+/// a snapshot replaced has no hash.
+type Arrived<'h> = BTreeMap<&'h str, Vec<(Option<&'h str>, u64)>>;
 
 pub(super) fn check(events: &[Event]) -> Finding {
     let mut finding = Finding::new("delivery", "deliveries");
@@ -24,14 +32,16 @@ pub(super) fn check(events: &[Event]) -> Finding {
             _ => {}
         }
     }
-    let mut bodies: HashMap<&str, (&str, u64)> = HashMap::new();
+    same_bytes(events, &mut finding);
     let mut repeated = 0;
     for (sink, deliveries) in &sinks {
-        repeated += order(sink, deliveries, &mut bodies, &mut finding);
+        let distinct: HashSet<_> = deliveries.iter().map(|(delivery, _)| &delivery.event).collect();
+        repeated += deliveries.len() - distinct.len();
+        let arrived = order(sink, deliveries, &Repairs::of(sink, events), drained, &mut finding);
         if truth.is_empty() {
             continue;
         }
-        complete(sink, deliveries, &truth, drained, &mut finding);
+        complete(sink, arrived, &truth, drained, &mut finding);
     }
     if truth.is_empty() {
         finding.unknown("the history has no record of what the mesh nodes wrote");
@@ -47,62 +57,89 @@ pub(super) fn check(events: &[Event]) -> Finding {
     finding.unknown_if_empty()
 }
 
-/// Checks that a document's first deliveries are in sequence without gaps, and that duplicates are
-/// byte-identical. Returns the number of duplicates.
+/// Checks that an event has the same bytes in every delivery, and in all sinks with the same format.
+fn same_bytes(events: &[Event], finding: &mut Finding) {
+    let mut bodies = HashMap::new();
+    for event in events {
+        let (Payload::Delivery(delivery) | Payload::BeforeRollback(delivery)) = &event.what else {
+            continue;
+        };
+        let Delivery { sink, event: id, body, images, .. } = delivery;
+        let format = images.as_ref().map(|images| images.is_row);
+        let (first_body, first) = *bodies.entry((format, id)).or_insert((body, event.index));
+        if first_body != body {
+            let message = format!("{sink}: event {id} was redelivered with different bytes");
+            finding.violation(message, &[first, event.index]);
+        }
+    }
+}
+
+/// Checks that a document's first deliveries are in sequence without gaps, and returns those that are changes.
 fn order<'h>(
     sink: &str,
     deliveries: &[(&'h Delivery, u64)],
-    bodies: &mut HashMap<&'h str, (&'h str, u64)>,
+    repairs: &Repairs<'_>,
+    drained: bool,
     finding: &mut Finding,
-) -> usize {
+) -> Arrived<'h> {
+    let mut arrived = Arrived::new();
     let mut seen: HashSet<&str> = HashSet::new();
     let mut newest: HashMap<&str, (u64, u64)> = HashMap::new();
-    let mut repeated = 0;
+    let mut early: Vec<(&Delivery, u64)> = Vec::new();
     for (delivery, event) in deliveries {
-        let (body, first) = *bodies.entry(&delivery.event).or_insert((&delivery.body, *event));
-        if body != delivery.body {
-            let message =
-                format!("{sink}: event {} was redelivered with different bytes", delivery.event);
-            finding.violation(message, &[first, *event]);
-        }
-        if !seen.insert(&delivery.event) {
-            repeated += 1;
+        if seen.contains(delivery.event.as_str()) {
             continue;
         }
         let (newest, before) = newest.entry(&delivery.document).or_insert((0, *event));
-        if delivery.document_sequence != *newest + 1 {
-            let message = format!(
-                "{sink}: {} received sequence number {} directly after {newest}",
-                delivery.document, delivery.document_sequence
-            );
-            finding.violation(message, &[*before, *event]);
+        let number = delivery.document_sequence;
+        let changes = arrived.entry(&delivery.document).or_default();
+        if repairs.sent_as_snapshot(delivery) && number > *newest {
+            changes.extend((*newest..number).map(|_| (None, *event)));
+        } else if number != *newest + 1 && repairs.rewound(delivery.sequence) {
+            // The event counts once it arrives in order, unless a snapshot has already replaced it.
+            early.push((delivery, *event));
+            continue;
+        } else {
+            if number != *newest + 1 {
+                let message = format!(
+                    "{sink}: {} received sequence number {number} directly after {newest}",
+                    delivery.document
+                );
+                finding.violation(message, &[*before, *event]);
+            }
+            changes
+                .extend((delivery.kind == "change").then_some((Some(&*delivery.change), *event)));
         }
-        (*newest, *before) = (delivery.document_sequence, *event);
+        seen.insert(&delivery.event);
+        (*newest, *before) = (number, *event);
     }
-    repeated
+    for (delivery, event) in early.into_iter().filter(|_| drained) {
+        let Delivery { document, document_sequence: number, .. } = delivery;
+        if newest.get(document.as_str()).is_none_or(|(newest, _)| newest < number) {
+            let message =
+                format!("{sink}: no repair delivered event {number} of {document} in order");
+            finding.violation(message, &[event]);
+        }
+    }
+    arrived
 }
 
 /// Checks that a sink received exactly the changes that were written, in the order they were written.
 fn complete(
     sink: &str,
-    deliveries: &[(&Delivery, u64)],
+    mut arrived: Arrived<'_>,
     truth: &[&Written],
     drained: bool,
     finding: &mut Finding,
 ) {
-    let mut arrived: BTreeMap<&str, Vec<(&str, u64)>> = BTreeMap::new();
-    let mut seen: HashSet<&str> = HashSet::new();
-    for (delivery, event) in deliveries {
-        if delivery.kind != "change" || !seen.insert(&delivery.event) {
-            continue;
-        }
-        arrived.entry(&delivery.document).or_default().push((&delivery.change, *event));
-    }
     for written in truth {
         let arrived = arrived.remove(written.document.as_str()).unwrap_or_default();
         let wanted = written.changes.iter();
-        let other = arrived.iter().zip(wanted).find(|((got, _), wanted)| got != wanted);
-        if let Some(((got, event), wanted)) = other {
+        let other = arrived
+            .iter()
+            .zip(wanted)
+            .find(|((got, _), wanted)| got.is_some_and(|got| got != *wanted));
+        if let Some(((Some(got), event), wanted)) = other {
             let message = format!(
                 "{sink}: {} has {got} instead of {wanted}, which {} wrote",
                 written.document, written.node
@@ -127,7 +164,8 @@ fn complete(
         }
     }
     for (document, changes) in arrived {
-        let message = format!("{sink}: no mesh node wrote {document}");
-        finding.violation(message, &[changes[0].1]);
+        if let Some((_, event)) = changes.iter().find(|(change, _)| change.is_some()) {
+            finding.violation(format!("{sink}: no mesh node wrote {document}"), &[*event]);
+        }
     }
 }

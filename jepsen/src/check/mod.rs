@@ -8,7 +8,8 @@
 //! | `tokens` | a token admits as many devices as it allows, and no use is lost |
 //! | `delivery` | every mesh node change reaches every sink, in order per document; duplicates are byte-identical |
 //! | `content` | a latest-only document matches its device or is marked diverged; replaying each sink gives the same |
-//! | `cursors` | a cursor never moves backward, and never advances past what its sink has acknowledged |
+//! | `destinations` | Kafka, Redis and Postgres have every event or a repair's snapshot; `before` is the previous `after`; the last value per key equals the API |
+//! | `cursors` | a cursor moves backward only in a recorded repair, and never advances past what its sink has acknowledged |
 //! | `leaders` | one leader per term, one node per epoch, and a deposed leader's late deliveries don't count |
 //! | `audit` | each mutation has exactly one entry; the hash chains verify and are identical on all nodes |
 //! | `secrets` | no secret appears on a disk, in traffic between nodes or in a log |
@@ -26,11 +27,13 @@ mod content;
 mod coverage;
 mod cursors;
 mod delivery;
+pub(crate) mod destinations;
 mod leaders;
 mod linear;
 mod liveness;
 mod observed;
 mod registers;
+mod repairs;
 mod tokens;
 mod versions;
 
@@ -144,6 +147,7 @@ pub fn all(events: &[Event], demands: &Requirements) -> Vec<Finding> {
         tokens::check(&operations),
         delivery::check(events),
         content::check(events),
+        destinations::check(events),
         cursors::check(events),
         leaders::check(events),
         audit::check(events, &operations),

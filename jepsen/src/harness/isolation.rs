@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   pg-jepsen ci          waits, and removes the control groups
-//!     └ unshare           a mount namespace and a PID namespace
+//!     └ unshare           mount, IPC and PID namespaces
 //!         └ pg-jepsen ci  PID 1: when it exits, even by panic or SIGKILL, all other processes are killed,
 //!                         which releases the mounts, images, network namespaces and devices
 //! ```
@@ -46,7 +46,7 @@ pub fn run_inside(arguments: &[&str]) -> Result<i32> {
     cgroup::sweep();
     let program = std::env::current_exe().context("find the current executable")?;
     let mut child = Command::new("setpriv")
-        .args(["--pdeathsig", "KILL", "unshare", "--mount", "--pid", "--fork"])
+        .args(["--pdeathsig", "KILL", "unshare", "--mount", "--ipc", "--pid", "--fork"])
         .args(["--kill-child=KILL", "--mount-proc", "--propagation", "private", "--"])
         .arg(program)
         .args(arguments)

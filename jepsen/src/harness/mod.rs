@@ -4,7 +4,7 @@
 //!   n1 … n5   gateway nodes ─┐
 //!   c1        clients        ├── one TAP device each ──► switch: delay, loss, partitions; sees every frame
 //!   m1        mesh nodes     │
-//!   s1        sinks, NATS   ─┘
+//!   s1        sink servers  ─┘
 //! ```
 //!
 //! Each host in the diagram is a network namespace. These namespaces, the mounts and the processes all live
@@ -15,6 +15,7 @@ pub mod audit;
 pub mod cgroup;
 pub mod cluster;
 pub mod command;
+pub mod destinations;
 pub mod disk;
 pub mod files;
 pub mod isolation;

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 
 use super::network::{self, Network};
 use super::recorder::Recorder;
-use crate::history::{Delivery, Payload};
+use crate::history::{Delivery, Images, Payload};
 use crate::random::Random;
 
 #[doc(hidden)]
@@ -193,7 +193,10 @@ fn request(stream: &mut BufReader<TcpStream>) -> Option<(Headers, Vec<u8>)> {
 /// Returns a short hash of a document's content.
 #[must_use]
 pub fn content_hash(content: &Value) -> String {
-    hex::encode(&Sha256::digest(content.to_string())[..12])
+    // Postgres reorders the keys of an object.
+    let mut sorted = content.clone();
+    sorted.sort_all_objects();
+    hex::encode(&Sha256::digest(sorted.to_string())[..12])
 }
 
 /// Parses an event as it is delivered to sinks.
@@ -204,6 +207,12 @@ pub fn delivery(body: &[u8]) -> Result<Delivery> {
     let event: Value = serde_json::from_slice(body).context("read an event")?;
     let text = |field: &str| event[field].as_str().map(str::to_owned).context(field.to_owned());
     let number = |field: &str| event[field].as_u64().context(field.to_owned());
+    let image = |field: &str| (!event[field].is_null()).then(|| content_hash(&event[field]));
+    let images = text("op").ok().map(|op| Images { op, before: image("before"), is_row: false });
+    let content = match images {
+        Some(_) => image("after"),
+        None => image("patches").filter(|_| event["kind"] == "snapshot"),
+    };
     Ok(Delivery {
         event: text("event_id")?,
         document: text("document_id")?,
@@ -212,7 +221,8 @@ pub fn delivery(body: &[u8]) -> Result<Delivery> {
         sequence: number("sequence")?,
         document_sequence: number("document_sequence")?,
         body: hex::encode(&Sha256::digest(body)[..12]),
-        content: (event["kind"] == "snapshot").then(|| content_hash(&event["patches"])),
+        content,
+        images,
         ..Delivery::default()
     })
 }

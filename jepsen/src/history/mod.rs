@@ -9,6 +9,7 @@
 //! `ok` (it took effect), `fail` (it didn't) or `info` (unknown; it may still take effect). The history holds
 //! everything that the checkers need, so another build or a third-party tool can recheck a stored history.
 
+mod destinations;
 mod edn;
 mod observed;
 mod pairs;
@@ -19,6 +20,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
+pub use destinations::{DocumentSeen, Images, RepairSeen, TableSeen};
 pub use edn::edn;
 pub use observed::{
     AuditEntry, AuditPage, CanaryScan, ContentSeen, CursorSeen, Delivery, Enrollment, EntitySeen,
@@ -82,6 +84,16 @@ pub enum Payload {
     Enroll(Enrollment),
     /// A sink received an event.
     Delivery(Delivery),
+    /// An event that a destination held just before a rollback.
+    BeforeRollback(Delivery),
+    /// The destination of the sink with this name is about to be rolled back.
+    Rollback(String),
+    /// A sink's status listed a new repair.
+    Repair(RepairSeen),
+    /// A document in the API at the end.
+    Document(DocumentSeen),
+    /// The documents that a destination holds at the end.
+    Table(TableSeen),
     /// A sink's cursor, as reported by the gateway.
     Cursor(CursorSeen),
     /// What a mesh node wrote into one document.

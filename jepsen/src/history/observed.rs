@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Images;
+
 /// Whether a tenant, or one of its records, was seen to exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntitySeen {
@@ -55,9 +57,12 @@ pub struct Delivery {
     pub document_sequence: u64,
     /// Hash of the delivered bytes.
     pub body: String,
-    /// Hash of a snapshot's content.
+    /// Hash of a snapshot's content, or of the event's `after` unless that is null.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<String>,
+    /// Present if the sink has the payload `state`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub images: Option<Images>,
     /// The leader's epoch, if the sink receives it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,

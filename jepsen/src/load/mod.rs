@@ -2,6 +2,7 @@
 
 pub mod devices;
 pub mod registers;
+mod repairs;
 pub mod tenants;
 pub mod watch;
 

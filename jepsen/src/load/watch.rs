@@ -1,4 +1,4 @@
-//! Continuously polls member status and sink cursors.
+//! Continuously polls member status, sink cursors and repairs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::WorkerGroup;
+use super::repairs::RepairWatcher;
 use crate::harness::api::Client;
 use crate::harness::cluster::{ADMIN_TOKEN, Cluster, Member};
 use crate::harness::recorder::Recorder;
@@ -44,16 +45,20 @@ pub fn add(
         .iter()
         .map(|(name, id)| (name.clone(), format!("/orgs/{org}/sinks/{id}/cursor")))
         .collect();
+    let mut repairs: Vec<_> =
+        sinks.iter().map(|(name, id)| RepairWatcher::new(org, name, id)).collect();
     let notes = recorder.clone();
     let mut client = Client::new(Cluster::address(0), ADMIN_TOKEN, REQUEST_TIMEOUT);
     let mut turn = 0;
     workers.add("cursors", move || {
         turn += 1;
         client.switch_to(Cluster::address(turn % node_count));
-        for (sink, path) in &paths {
+        for ((sink, path), repairs) in paths.iter().zip(&mut repairs) {
             let Ok(response) = client.get(path) else { continue };
             if let Some(seen) = cursor(sink, &response.json(), response.log()) {
                 notes.record_observation("cursors", Payload::Cursor(seen));
+                // This comes second, so that the history never ends between a rewind and its repair.
+                repairs.poll(&mut client, &notes);
             }
         }
         std::thread::sleep(CURSORS_PAUSE);

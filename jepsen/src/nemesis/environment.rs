@@ -1,4 +1,4 @@
-//! Faults in the nodes' environment: clocks and sinks.
+//! Faults in the nodes' environment: clocks, sinks and their destinations.
 
 use std::time::Duration;
 
@@ -8,6 +8,8 @@ use crate::random::Random;
 
 /// Interval between jumps of a strobing clock.
 const STROBE_INTERVAL: Duration = Duration::from_millis(50);
+/// The range of a backup's age when it is restored, in milliseconds.
+const BACKUP_AGE_MS: (u64, u64) = (1_000, 3_000);
 
 pub(super) fn clock(world: &World, random: &mut Random) -> Attempt {
     let host = world.one(random)?;
@@ -61,4 +63,20 @@ pub(super) fn sink(world: &World, random: &mut Random) -> Attempt {
         world.receiver.set_behavior(Behavior::Well);
         Ok(())
     })
+}
+
+/// Rolls back a destination. The faults of a lane have consecutive numbers, so the destinations take turns, and
+/// each alternates between its methods. The gateway's repair is the only way to undo this fault.
+pub(super) fn rollback(world: &World, number: usize, random: &mut Random) -> Attempt {
+    let count = world.destinations.len();
+    let Some(turn) = number.checked_div(count) else {
+        let reason = "the run has no destinations; build with `--features full`";
+        return Err(NotInstalled::Skipped(reason.to_owned()));
+    };
+    let destination = &world.destinations[number % count];
+    let methods = destination.methods();
+    let method = methods[turn % methods.len()];
+    let age = Duration::from_millis(random.between(BACKUP_AGE_MS.0, BACKUP_AGE_MS.1));
+    destination.roll_back(method, age, &world.recorder)?;
+    installed(format!("{}: {method}", destination.product.name()), |_| Ok(()))
 }

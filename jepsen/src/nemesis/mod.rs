@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   seed ─► schedule ─┬─ lane "nodes": sequential, each bounded so that the cluster can recover
-//!                     └─ lane "around": links, clocks and sinks; overlaps with the first
+//!                     ├─ lane "around": links, clocks and sinks; overlaps with the first
+//!                     └─ lane "destinations": rollbacks; overlaps with both
 //! ```
 //!
 //! A fault is *installed*, *skipped* with a reason, or *indeterminate*. A skipped fault is never silently
@@ -24,6 +25,7 @@ use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use crate::harness::cluster::Cluster;
+use crate::harness::destinations::Destination;
 use crate::harness::network::HostIndex;
 use crate::harness::recorder::Recorder;
 use crate::harness::webhook::Receiver;
@@ -92,6 +94,8 @@ pub enum Class {
     SinkFromFollower,
     /// A node is starved of CPU, memory or file descriptors.
     Starve,
+    /// Kafka, Redis or Postgres is restored from a backup or emptied, and loses events that it acknowledged.
+    DestinationRollback,
 }
 
 impl Class {
@@ -104,7 +108,10 @@ impl Class {
     /// Whether faults of this class may overlap with node faults.
     #[must_use]
     pub fn may_overlap(self) -> bool {
-        matches!(self, Self::SlowLink | Self::BadLink | Self::Clock | Self::Sink)
+        matches!(
+            self,
+            Self::SlowLink | Self::BadLink | Self::Clock | Self::Sink | Self::DestinationRollback
+        )
     }
 }
 
@@ -115,6 +122,8 @@ pub struct World {
     pub cluster: Arc<Cluster>,
     /// The webhook receiver.
     pub receiver: Receiver,
+    /// The servers that can be rolled back.
+    pub destinations: Arc<Vec<Destination>>,
     /// Records the history.
     pub recorder: Recorder,
     /// The previous gateway build.
@@ -251,6 +260,7 @@ fn install(
         Class::TransferStorm => members::transfer_storm(),
         Class::Clock => environment::clock(world, random),
         Class::Sink => environment::sink(world, random),
+        Class::DestinationRollback => environment::rollback(world, planned.number, random),
     }
 }
 

@@ -40,13 +40,17 @@ pub struct Schedule {
     pub nodes: Vec<PlannedFault>,
     /// Network, clock and sink faults, which may overlap with node faults.
     pub around: Vec<PlannedFault>,
+    /// Rollbacks of destinations, which may overlap with all other faults.
+    #[serde(default)]
+    pub destinations: Vec<PlannedFault>,
 }
 
 impl Schedule {
     /// Returns all faults, ordered by start time.
     #[must_use]
     pub fn all(&self) -> Vec<&PlannedFault> {
-        let mut all: Vec<_> = self.nodes.iter().chain(&self.around).collect();
+        let mut all: Vec<_> =
+            self.nodes.iter().chain(&self.around).chain(&self.destinations).collect();
         all.sort_by_key(|planned| (planned.at_ms, planned.number));
         all
     }
@@ -56,7 +60,11 @@ impl Schedule {
     pub fn only(&self, keep: impl Fn(&PlannedFault) -> bool) -> Self {
         let some =
             |lane: &[PlannedFault]| lane.iter().filter(|planned| keep(planned)).cloned().collect();
-        Self { nodes: some(&self.nodes), around: some(&self.around) }
+        Self {
+            nodes: some(&self.nodes),
+            around: some(&self.around),
+            destinations: some(&self.destinations),
+        }
     }
 }
 
@@ -65,16 +73,22 @@ impl Schedule {
 const RECOVERY_MS: u64 = 2_500;
 /// A snapshot is needed only after the log has been purged.
 const ISOLATION_MS: u64 = 9_000;
+/// The time that is set aside for a rollback itself, which may restart a server.
+const ROLLBACK_MS: u64 = 5_000;
 
 /// Generates a schedule of these classes that fills `length_ms`. Each class occurs once before any repeats.
 #[must_use]
 pub fn schedule(classes: &[Class], length_ms: u64, random: &mut Random) -> Schedule {
     let mut schedule = Schedule::default();
     let mut number = 0;
-    for around in [false, true] {
+    let lane_of = |class: Class| match class {
+        Class::DestinationRollback => 2,
+        _ => usize::from(class.may_overlap()),
+    };
+    let lanes = [&mut schedule.nodes, &mut schedule.around, &mut schedule.destinations];
+    for (index, lane) in lanes.into_iter().enumerate() {
         let classes: Vec<_> =
-            classes.iter().copied().filter(|class| class.may_overlap() == around).collect();
-        let lane = if around { &mut schedule.around } else { &mut schedule.nodes };
+            classes.iter().copied().filter(|class| lane_of(*class) == index).collect();
         let mut waiting: Vec<Class> = Vec::new();
         let mut at_ms = random.between(0, 1_000);
         while at_ms < length_ms && !classes.is_empty() {
@@ -92,6 +106,7 @@ pub fn schedule(classes: &[Class], length_ms: u64, random: &mut Random) -> Sched
             lane.push(PlannedFault { number, class, variant: None, at_ms, lasts_ms, seed });
             number += 1;
             at_ms += lasts_ms + random.between(RECOVERY_MS / 2, RECOVERY_MS * 3 / 2);
+            at_ms += if class == Class::DestinationRollback { ROLLBACK_MS } else { 0 };
         }
     }
     schedule
@@ -112,7 +127,7 @@ mod tests {
         for class in Class::value_variants() {
             assert!(one.all().iter().any(|planned| planned.class == *class), "{class:?}");
         }
-        for lane in [&one.nodes, &one.around] {
+        for lane in [&one.nodes, &one.around, &one.destinations] {
             let apart = |pair: &[PlannedFault]| pair[0].at_ms + pair[0].lasts_ms < pair[1].at_ms;
             assert!(lane.windows(2).all(apart), "{lane:#?}");
         }

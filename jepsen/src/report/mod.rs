@@ -182,7 +182,9 @@ fn marks(events: &[Event], results: &Results) -> Vec<f64> {
     let last = problems.filter_map(|problem| problem.events.last());
     let event = last.filter_map(|index| events.get(usize::try_from(*index).ok()?));
     event
-        .filter(|event| !matches!(event.what, Payload::Audit(_) | Payload::Canary(_)))
+        .filter(|event| {
+            !matches!(event.what, Payload::Audit(_) | Payload::Canary(_) | Payload::Table(_))
+        })
         .map(|event| event.time as f64 / 1e9)
         .collect()
 }

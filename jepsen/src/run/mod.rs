@@ -10,6 +10,7 @@
 
 mod collect;
 mod content;
+mod destinations;
 mod recovery;
 pub(crate) mod setup;
 
@@ -81,6 +82,7 @@ fn observe(settings: &Settings, directory: &Path, recorder: &Recorder) -> Result
     let world = World {
         cluster: parts.cluster.clone(),
         receiver: parts.receiver.clone(),
+        destinations: parts.destinations.clone(),
         recorder: recorder.clone(),
         previous: settings.previous.clone(),
         variant: None,
@@ -102,6 +104,7 @@ fn chaos(world: &World, settings: &Settings) {
     std::thread::scope(|scope| {
         scope.spawn(|| nemesis::run(world, &settings.schedule.nodes, began, length));
         scope.spawn(|| nemesis::run(world, &settings.schedule.around, began, length));
+        scope.spawn(|| nemesis::run(world, &settings.schedule.destinations, began, length));
     });
     std::thread::sleep(length.saturating_sub(began.elapsed()));
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use super::setup::{ORG, Testbed};
-use super::{Settings, content, phase};
+use super::setup::Testbed;
+use super::{Settings, content, destinations, phase};
 use crate::harness::retry::until;
 use crate::history::{Event, Kind, Payload};
 use crate::load::{WorkerGroup, watch};
@@ -53,6 +53,7 @@ pub(super) fn wait(
     }
     converged?;
     until(DRAIN_TIMEOUT, PAUSE, || delivered(parts))?;
+    destinations::drain(parts)?;
     // All writes have stopped, so all nodes must converge on the same state.
     until(RECOVERY_TIMEOUT, PAUSE, || equal(parts, world))
 }
@@ -117,14 +118,7 @@ fn delivered(parts: &Testbed) -> Result<()> {
     if missing > 0 {
         bail!("{missing} changes have not reached the webhook");
     }
-    for (name, id) in &parts.sinks {
-        let path = format!("/orgs/{ORG}/sinks/{id}/cursor");
-        let cursor = parts.cluster.request("GET", &path, None, Duration::from_secs(2))?.json();
-        if cursor["lag"] != 0 {
-            bail!("sink {name} lags by {} events", cursor["lag"]);
-        }
-    }
-    Ok(())
+    destinations::idle_head(parts).map(drop)
 }
 
 fn equal(parts: &Testbed, world: &World) -> Result<()> {

@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use crate::harness::cluster::{ADMIN_TOKEN, CLUSTER_TOKEN, Cluster, KEK, Plan};
+use crate::harness::destinations::Destination;
 use crate::harness::mesh::{self, MeshNodes, MeshWorkload};
 use crate::harness::nats::Nats;
 use crate::harness::network::Network;
@@ -38,6 +39,7 @@ pub(super) struct Testbed {
     pub(super) cluster: Arc<Cluster>,
     pub(super) receiver: Receiver,
     pub(super) nats: Option<Nats>,
+    pub(super) destinations: Arc<Vec<Destination>>,
     pub(super) field: MeshNodes,
     pub(super) search: Arc<Search>,
     /// Sinks by name, with their IDs.
@@ -83,6 +85,9 @@ impl Testbed {
                 None
             }
         };
+        let destinations = Destination::start_all(&settings.destinations, &network, directory);
+        let destinations =
+            Arc::new(destinations.context("start the servers that --destinations selects")?);
         cluster.start()?;
         cluster.leader(BOOTSTRAP_TIMEOUT).context("form a cluster")?;
 
@@ -91,7 +96,13 @@ impl Testbed {
                 cluster.request("POST", path, Some(body), BOOTSTRAP_TIMEOUT)?.json(),
             )
         };
-        post("/orgs", &json!({ "org_id": ORG, "display_name": CONTROL }))?;
+        // A repair needs snapshots only if the journal no longer has the lost events. Half of all runs test that.
+        if !destinations.is_empty() && settings.seed.is_multiple_of(2) {
+            let body = json!({ "journal_retention_ms": 0 });
+            cluster.request("PATCH", "/cluster/settings", Some(&body), BOOTSTRAP_TIMEOUT)?;
+        }
+        let quotas = json!({ "max_cdc_sinks": 3 + destinations.len() });
+        post("/orgs", &json!({ "org_id": ORG, "display_name": CONTROL, "quotas": quotas }))?;
         let peers = mesh::peers(&network, settings.mesh_nodes);
         // Mesh nodes without certificates keep working alongside enrolled devices.
         let formation = json!({
@@ -116,6 +127,9 @@ impl Testbed {
             let credentials = json!({ "user": "gateway", "password": NATS_PASSWORD });
             let kind = json!({ "Nats": { "subject_prefix": "cdc", "url": nats.url() } });
             ("nats", json!({ "sink_type": kind, "credentials": credentials }))
+        }));
+        kinds.extend(destinations.iter().map(|server| {
+            (server.product.name(), json!({ "sink_type": server.sink_type(), "payload": "state" }))
         }));
         let mut sinks = Vec::new();
         for (name, body) in kinds {
@@ -146,7 +160,7 @@ impl Testbed {
             directory,
         };
         let field = MeshNodes::start(&network, settings.mesh_nodes, &work)?;
-        Ok(Self { recorder, cluster, receiver, nats, field, search, sinks })
+        Ok(Self { recorder, cluster, receiver, nats, destinations, field, search, sinks })
     }
 }
 
