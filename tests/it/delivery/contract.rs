@@ -1,10 +1,11 @@
-//! Tests the delivery guarantees of all sink types side by side, against real servers (INV-3).
+//! Tests the delivery guarantees of all sink types and both payloads side by side, against real servers (INV-3).
 
 use std::collections::BTreeMap;
 
 use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use super::consumer::{Table, follow_chains, parsed};
 use super::{Fixture, TIMEOUT, random_text, run_scenario};
 use crate::support::deliveries::{check_sink, file_lines, text};
 use crate::support::sink_servers::{Kind, Server};
@@ -14,18 +15,22 @@ use crate::support::webhook::Receiver;
 const DOCUMENTS: u64 = 20;
 /// Exceeds the servers' initial size limit for one event.
 const POISON_BYTES: usize = 1_500_000;
+/// Each payload, with the name of the topic, subject prefix, stream or schema that receives it.
+const PAYLOADS: [(&str, &str); 2] = [("patches", "peat"), ("state", "whole")];
 
-/// A sink's destination.
+/// The destination of one sink per payload.
 enum Target {
     Server(Server),
-    Webhook(Receiver),
+    Webhook([Receiver; 2]),
 }
 
 impl Target {
     fn stop(&mut self) {
         match self {
             Target::Server(server) => server.kill(),
-            Target::Webhook(receiver) => receiver.fail(Some(StatusCode::FORBIDDEN)),
+            Target::Webhook(receivers) => {
+                receivers.iter().for_each(|receiver| receiver.fail(Some(StatusCode::FORBIDDEN)));
+            }
         }
     }
 
@@ -34,8 +39,8 @@ impl Target {
     fn reject_poison(&self) -> &'static str {
         let server = match self {
             Target::Server(server) => server,
-            Target::Webhook(receiver) => {
-                receiver.reject(Some("poison"));
+            Target::Webhook(receivers) => {
+                receivers.iter().for_each(|receiver| receiver.reject(Some("poison")));
                 return "422";
             }
         };
@@ -47,7 +52,10 @@ impl Target {
                 "proto-max-bulk-len"
             }
             Kind::Postgres => {
-                server.query(&["ALTER TABLE peat.events ADD CONSTRAINT small CHECK (length(patches::text) < 1000)"]);
+                server.query(&[
+                    "ALTER TABLE peat.events ADD CONSTRAINT small CHECK (length(patches::text) < 1000);
+                     ALTER TABLE whole.events ADD CONSTRAINT small CHECK (length(after::text) < 1000)",
+                ]);
                 "small"
             }
         }
@@ -57,9 +65,12 @@ impl Target {
     async fn restore(&mut self) {
         let server = match self {
             Target::Server(server) => server,
-            Target::Webhook(receiver) => {
-                receiver.reject(None);
-                return receiver.fail(None);
+            Target::Webhook(receivers) => {
+                for receiver in receivers {
+                    receiver.reject(None);
+                    receiver.fail(None);
+                }
+                return;
             }
         };
         match server.kind {
@@ -69,59 +80,85 @@ impl Target {
         }
         server.restart().await;
         if server.kind == Kind::Postgres {
-            server.query(&["ALTER TABLE peat.events DROP CONSTRAINT small"]);
+            for (_, schema) in PAYLOADS {
+                server.query(&[&format!("ALTER TABLE {schema}.events DROP CONSTRAINT small")]);
+            }
         }
     }
 
-    async fn events(&self) -> Vec<Vec<u8>> {
+    /// Returns the events that arrived with the payload at this index of [`PAYLOADS`].
+    async fn events(&self, payload: usize) -> Vec<Vec<u8>> {
         match self {
-            Target::Server(server) => server.events().await,
-            Target::Webhook(receiver) => {
-                receiver.events().iter().map(|event| event.to_string().into()).collect()
+            Target::Server(server) => server.events_in(PAYLOADS[payload].1).await,
+            Target::Webhook(receivers) => {
+                receivers[payload].events().iter().map(|event| event.to_string().into()).collect()
             }
         }
     }
 }
 
-type Sinks = [(String, Target)];
+/// Each target with the IDs of its sinks, in the order of [`PAYLOADS`].
+type Sinks = [(Vec<String>, Target)];
+
+fn ids(sinks: &Sinks) -> impl Iterator<Item = &String> {
+    sinks.iter().flat_map(|(ids, _)| ids)
+}
 
 #[test]
 fn every_kind_of_sink_keeps_the_contract() {
     run_scenario(3, async |fixture| {
-        let file = fixture.create(json!({ "sink_type": { "File": { "name": "events" } } })).await;
+        let files = PAYLOADS.map(|(payload, _)| {
+            text(
+                &fixture.sink(&format!("create --file {payload} --payload {payload}")).json(),
+                "sink_id",
+            )
+        });
         let mut sinks = create_all(&fixture).await;
         fixture.write(DOCUMENTS, 1);
         wait_all_cursors(&fixture, &sinks, DOCUMENTS, 0).await;
         a_poison_event_blocks_only_its_document(&fixture, &sinks).await;
         an_outage_of_a_minute_is_shown_and_waited_for(&fixture, &mut sinks).await;
-        for (sink, _) in &sinks {
+        for sink in ids(&sinks) {
             fixture.sink(&format!("pause {sink}")).json();
             fixture.wait_state(sink, "paused").await;
         }
         fixture.write(DOCUMENTS, 4);
-        for (sink, _) in &sinks {
+        for sink in ids(&sinks) {
+            // An automatic retry may already have delivered the poison event.
+            let rejected = fixture.wait_state(sink, "paused").await["refused_letters"].take();
+            let redriven = fixture.sink(&format!("dead-letters redrive {sink} --all")).json();
+            assert_eq!(redriven["letters"], rejected);
             fixture.sink(&format!("resume {sink}")).json();
-            assert_eq!(
-                fixture.sink(&format!("dead-letters redrive {sink} --all")).json()["letters"],
-                1
-            );
         }
         wait_all_cursors(&fixture, &sinks, 4 * DOCUMENTS + 1, 0).await;
-        fixture.wait_cursor(&file, 4 * DOCUMENTS + 1, 0).await;
 
         let journal = fixture.any.journal("acme").await;
         let expected = journal
             .iter()
             .map(|event| (text(event, "event_id"), text(event, "document_id")))
             .collect();
-        check_sink("file", &file_lines(&fixture.cluster.sinks), &expected, &mut BTreeMap::new());
-        for (sink, target) in &sinks {
-            fixture.wait_state(sink, "running").await;
-            check_sink(sink, &target.events().await, &expected, &mut BTreeMap::new());
-            assert_eq!(fixture.sink(&format!("test {sink}")).json()["delivered"], true);
-            let last: Value = serde_json::from_slice(&target.events().await.pop().expect("events"))
-                .expect("JSON");
-            assert_eq!(last["kind"], "test");
+        let table: Table = (0..DOCUMENTS)
+            .map(|number| (format!("field/sensors:{number}"), json!({ "value": 4 })))
+            .collect();
+        let check = |sink: &str, payload: usize, events: &[Vec<u8>]| {
+            check_sink(sink, events, &expected, &mut BTreeMap::new());
+            if PAYLOADS[payload].0 == "state" {
+                assert_eq!(follow_chains(&parsed(events)), table, "{sink}");
+            }
+        };
+        for (payload, file) in files.iter().enumerate() {
+            fixture.wait_cursor(file, 4 * DOCUMENTS + 1, 0).await;
+            let directory = fixture.cluster.sinks.join("acme").join(PAYLOADS[payload].0);
+            check(file, payload, &file_lines(&directory));
+        }
+        for (ids, target) in &sinks {
+            for (payload, sink) in ids.iter().enumerate() {
+                fixture.wait_state(sink, "running").await;
+                check(sink, payload, &target.events(payload).await);
+                assert_eq!(fixture.sink(&format!("test {sink}")).json()["delivered"], true);
+                let last = parsed(&target.events(payload).await).pop().expect("events");
+                assert_eq!(last["kind"], "test");
+            }
             if let Target::Server(server) = target {
                 brokers_also_receive_the_audit_log(&fixture, server).await;
             }
@@ -154,25 +191,30 @@ async fn brokers_also_receive_the_audit_log(fixture: &Fixture, server: &Server) 
     fixture.any.send(Method::DELETE, path, None, &[]).await.expect("a response");
 }
 
-async fn create_all(fixture: &Fixture) -> Vec<(String, Target)> {
+async fn create_all(fixture: &Fixture) -> Vec<(Vec<String>, Target)> {
     let mut sinks = Vec::new();
     for options in ["", "--batch-max 100"] {
-        let receiver = Receiver::start().await;
-        sinks.push((fixture.webhook(&receiver, options), Target::Webhook(receiver)));
+        let receivers = [Receiver::start().await, Receiver::start().await];
+        let ids = receivers.iter().zip(PAYLOADS).map(|(receiver, (payload, _))| {
+            fixture.webhook(receiver, &format!("{options} --payload {payload}"))
+        });
+        sinks.push((ids.collect(), Target::Webhook(receivers)));
     }
     for kind in Kind::ALL {
         let settings = if kind == Kind::Redis { "appendfsync always" } else { "" };
         let Some(server) = Server::prepare(kind).started(settings).await else { continue };
-        sinks.push((
-            fixture.create(json!({ "sink_type": kind.sink_type(server.port) })).await,
-            Target::Server(server),
-        ));
+        let mut ids = Vec::new();
+        for (payload, name) in PAYLOADS {
+            let sink_type = kind.sink_type_in(server.port, name);
+            ids.push(fixture.create(json!({ "sink_type": sink_type, "payload": payload })).await);
+        }
+        sinks.push((ids, Target::Server(server)));
     }
     sinks
 }
 
 async fn wait_all_cursors(fixture: &Fixture, sinks: &Sinks, sequence: u64, dead_letters: u64) {
-    for (sink, _) in sinks {
+    for sink in ids(sinks) {
         fixture.wait_cursor(sink, sequence, dead_letters).await;
     }
 }
@@ -180,32 +222,48 @@ async fn wait_all_cursors(fixture: &Fixture, sinks: &Sinks, sequence: u64, dead_
 async fn a_poison_event_blocks_only_its_document(fixture: &Fixture, sinks: &Sinks) {
     let reasons: Vec<_> = sinks.iter().map(|(_, target)| target.reject_poison()).collect();
     fixture.field.put("sensors:7", format!("poison {}", random_text(POISON_BYTES)));
+    // The events that show the destination to be up must not overtake the poison event on the mesh.
+    let first = &sinks[0].0[0];
+    fixture.until(first, "status", |status| status["behind_events"] == 1).await;
     fixture.write(DOCUMENTS, 2);
     wait_all_cursors(fixture, sinks, 2 * DOCUMENTS + 1, 2).await;
-    for ((sink, _), reason) in sinks.iter().zip(reasons) {
-        let status = fixture.wait_state(sink, "refusing").await;
-        assert!(text(&status, "reason").contains(reason), "{status}");
-        assert_eq!([&status["refused_letters"], &status["documents_waiting"]], [1, 1]);
+    for ((ids, _), reason) in sinks.iter().zip(reasons) {
+        for sink in ids {
+            let status = fixture.wait_state(sink, "refusing").await;
+            assert!(text(&status, "reason").contains(reason), "{status}");
+            assert_eq!([&status["refused_letters"], &status["documents_waiting"]], [1, 1]);
+            let redriven = fixture.sink(&format!("dead-letters redrive {sink} --all")).json();
+            assert_eq!(redriven["letters"], 1);
+            fixture.until(sink, "status", |status| status["refused_letters"] == 1).await;
+        }
     }
 }
 
 async fn an_outage_of_a_minute_is_shown_and_waited_for(fixture: &Fixture, sinks: &mut Sinks) {
     sinks.iter_mut().for_each(|(_, target)| target.stop());
     fixture.write(DOCUMENTS, 3);
-    for (sink, _) in &*sinks {
+    for sink in ids(sinks) {
         fixture.sink(&format!("test {sink}")).failed(1);
     }
-    for (sink, _) in &*sinks {
+    for sink in ids(sinks) {
         let status = fixture
             .until(sink, "status", |status| status["behind_seconds"].as_u64() >= Some(60))
             .await;
         println!("during the outage: {}", status["reason"]);
         assert_eq!(status["state"], "waiting", "{status}");
+        assert_eq!(status["documents_waiting"], 1, "an outage causes no dead letters: {status}");
         assert!(status["since"].as_u64() < status["next_try_at"].as_u64(), "{status}");
         assert_eq!(fixture.sink(&format!("attempts {sink}")).json()[0]["delivered"], false);
     }
     for (_, target) in &mut *sinks {
         target.restore().await;
     }
-    wait_all_cursors(fixture, sinks, 3 * DOCUMENTS + 1, 3).await;
+    for sink in ids(sinks) {
+        // The poison event's document has three dead letters until an automatic retry delivers them.
+        let has_caught_up = |cursor: &Value| {
+            cursor["acknowledged"] == 3 * DOCUMENTS + 1
+                && matches!(cursor["dead_letters"].as_u64(), Some(0 | 3))
+        };
+        fixture.until(sink, "cursor", has_caught_up).await;
+    }
 }

@@ -1,11 +1,30 @@
 //! Delivery from a real device through a real cluster to real servers.
 
 mod catching_up;
+mod consumer;
 mod contract;
 mod dead_letters;
 mod isolation;
+mod kafka_admin;
+mod kafka_connect;
+mod kafka_losses;
+mod kafka_topics;
+mod postgres_connections;
+mod postgres_repairs;
+mod postgres_tables;
+mod limits;
+mod nats_losses;
+mod outages;
 mod protected;
+mod redaction;
+mod schemas;
+mod redis_losses;
+mod redis_servers;
 mod servers;
+mod state;
+mod settings;
+mod webhook_auth;
+mod verify;
 
 use std::time::Duration;
 

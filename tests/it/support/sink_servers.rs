@@ -56,12 +56,19 @@ impl Kind {
 
     /// The `sink_type` whose events [`Server::events`] reads.
     pub fn sink_type(self, port: u16) -> Value {
+        self.sink_type_in(port, "peat")
+    }
+
+    /// Like [`Kind::sink_type`], with another name for the topic, subject prefix, stream or schema.
+    pub fn sink_type_in(self, port: u16, name: &str) -> Value {
         let address = self.address(port);
         match self {
-            Kind::Kafka => json!({ "Kafka": { "topic": "peat.{app_id}", "brokers": address } }),
-            Kind::Nats => json!({ "Nats": { "subject_prefix": "peat", "url": address } }),
-            Kind::Redis => json!({ "Redis": { "stream": "peat", "url": address } }),
-            Kind::Postgres => json!({ "Postgres": { "schema": "peat", "url": address } }),
+            Kind::Kafka => {
+                json!({ "Kafka": { "topic": format!("{name}.{{app_id}}"), "brokers": address } })
+            }
+            Kind::Nats => json!({ "Nats": { "subject_prefix": name, "url": address } }),
+            Kind::Redis => json!({ "Redis": { "stream": name, "url": address } }),
+            Kind::Postgres => json!({ "Postgres": { "schema": name, "url": address } }),
         }
     }
 }
@@ -125,8 +132,7 @@ impl Server {
                 self.child.as_mut().and_then(|child| child.try_wait().expect("the child's status"));
             let log = fs::read_to_string(self.directory().join("log")).unwrap_or_default();
             // Postgres listens before accepting logins.
-            let is_ready =
-                self.kind != Kind::Postgres || log.contains("ready to accept connections");
+            let is_ready = self.kind != Kind::Postgres || log.contains("ready to accept");
             std::future::ready(match ended {
                 Some(status) => {
                     self.child = None;
@@ -174,23 +180,28 @@ impl Server {
 
     /// Returns all events that the server has stored, in the server's order.
     pub async fn events(&self) -> Vec<Vec<u8>> {
+        self.events_in("peat").await
+    }
+
+    /// Like [`Server::events`], for a sink from [`Kind::sink_type_in`].
+    pub async fn events_in(&self, name: &str) -> Vec<Vec<u8>> {
         let text = match self.kind {
-            Kind::Nats => return self.messages().await,
-            Kind::Kafka => self.query(&["-t", "peat.field"]),
-            Kind::Redis => self.query(&["XRANGE", "peat", "-", "+"]),
+            Kind::Nats => return self.messages(name).await,
+            Kind::Kafka => self.query(&["-t", &format!("{name}.field")]),
+            Kind::Redis => self.query(&["XRANGE", name, "-", "+"]),
             // Order by the transaction that wrote each row.
-            Kind::Postgres => self.query(&[
-                "SELECT to_json(e) FROM peat.events e ORDER BY xmin::text::bigint, sequence",
-            ]),
+            Kind::Postgres => self.query(&[&format!(
+                "SELECT to_json(e) FROM {name}.events e ORDER BY xmin::text::bigint, sequence"
+            )]),
         };
         lines(text.as_bytes()).into_iter().filter(|line| line.starts_with(b"{")).collect()
     }
 
-    async fn messages(&self) -> Vec<Vec<u8>> {
+    async fn messages(&self, name: &str) -> Vec<Vec<u8>> {
         let client =
             async_nats::connect(self.kind.address(self.port)).await.expect("nats-server responds");
         let stream = async_nats::jetstream::new(client)
-            .get_stream("peat-gw-cdc-acme-peat")
+            .get_stream(format!("peat-gw-cdc-acme-{name}"))
             .await
             .expect("the stream");
         let consumer = stream

@@ -1,5 +1,6 @@
 //! A webhook receiver that verifies signatures with an independent implementation.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -24,7 +25,7 @@ pub struct Receiver {
 #[derive(Default)]
 struct ReceiverState {
     secret: Mutex<Option<String>>,
-    accepted: Mutex<Vec<(String, Vec<u8>)>>,
+    accepted: Mutex<Vec<(HeaderMap, Bytes)>>,
     rejected: Mutex<Vec<String>>,
     /// Bodies that contain this string are rejected.
     reject_pattern: Mutex<Option<String>>,
@@ -96,7 +97,21 @@ impl Receiver {
 
     /// Returns the webhook ID and body of each delivery with a valid signature, in order of arrival.
     pub fn accepted(&self) -> Vec<(String, Vec<u8>)> {
-        self.state.accepted.lock().expect("no panic under the lock").clone()
+        let accepted = self.state.accepted.lock().expect("no panic under the lock");
+        let id = |headers: &HeaderMap| lossy(headers["webhook-id"].as_bytes());
+        accepted.iter().map(|(headers, body)| (id(headers), body.to_vec())).collect()
+    }
+
+    /// Returns the headers and body of each delivery with a valid signature, in order of arrival.
+    pub fn requests(&self) -> Vec<(BTreeMap<String, String>, String)> {
+        let accepted = self.state.accepted.lock().expect("no panic under the lock");
+        let by_name = |headers: &HeaderMap| {
+            headers
+                .iter()
+                .map(|(name, value)| (name.to_string(), lossy(value.as_bytes())))
+                .collect()
+        };
+        accepted.iter().map(|(headers, body)| (by_name(headers), lossy(body))).collect()
     }
 
     /// Returns the signature verification errors.
@@ -109,6 +124,10 @@ impl Drop for Receiver {
     fn drop(&mut self) {
         self.server.abort();
     }
+}
+
+fn lossy(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
 }
 
 async fn receive(
@@ -132,10 +151,9 @@ async fn receive(
             StatusCode::UNPROCESSABLE_ENTITY
         }
         Ok(()) => {
-            let id = headers["webhook-id"].to_str().unwrap_or_default().to_owned();
             let number = {
                 let mut accepted = seen.accepted.lock().expect("no panic under the lock");
-                accepted.push((id, body.to_vec()));
+                accepted.push((headers, body.clone()));
                 accepted.len()
             };
             seen.waiting.fetch_add(1, Ordering::SeqCst);

@@ -1,0 +1,129 @@
+//! The limits at which the gateway stops delivering to a sink, and resuming afterward without loss.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use peat_gateway_mesh::node::Pacing;
+use peat_gateway_state::record::{DEAD_LETTER_BYTES_MAX, DEAD_LETTERS_MAX};
+use serde_json::{Value, json};
+
+use super::catching_up::replayed;
+use super::consumer::{follow_chains, wait_content, wait_delivered};
+use super::{Fixture, random_text, run_in_bursts};
+use crate::support::cluster::Cluster;
+use crate::support::deliveries::{check_sink, text};
+use crate::support::device_fleet::{DeviceFleet, FORMATION};
+use crate::support::webhook::Receiver;
+use crate::support::{self, now_ms};
+
+const HOUR_MS: u64 = 3_600_000;
+const FIVE_DAYS_HOURS: u64 = 120;
+
+/// Starts or restarts the only node with a clock that is behind by this many hours. The scenario runs from the past to
+/// the present, because a receiver accepts only signatures with a current timestamp.
+async fn start_hours_ago(cluster: &mut Cluster, hours: u64) {
+    cluster.nodes[0].stop();
+    cluster.set("LD_PRELOAD", "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1");
+    cluster.set("FAKETIME", &format!("-{hours}h"));
+    // Timeouts use the monotonic clock, which must not jump.
+    cluster.set("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+    cluster.start_all();
+    cluster.wait_ready().await;
+}
+
+#[test]
+fn a_sink_is_switched_off_after_five_days_and_loses_no_document() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(1);
+        start_hours_ago(&mut cluster, FIVE_DAYS_HOURS + 1).await;
+        let any = cluster.any();
+        let field = DeviceFleet::start_paced(&any, Pacing::Unlimited).await;
+        let mut fixture = Fixture { cluster, any, field };
+        let (down, rejecting) = (Receiver::start().await, Receiver::start().await);
+        down.fail(Some(StatusCode::SERVICE_UNAVAILABLE));
+        rejecting.fail(Some(StatusCode::NOT_FOUND));
+        let sinks = [fixture.webhook(&down, ""), fixture.webhook(&rejecting, "--payload state")];
+        fixture.write(3, 1);
+        let mut off_at = Vec::new();
+        for sink in &sinks {
+            off_at.push(fixture.wait_state(sink, "waiting").await["off_at"].take());
+        }
+
+        start_hours_ago(&mut fixture.cluster, 2).await;
+        for (sink, off_at) in sinks.iter().zip(&off_at) {
+            let was_retried = |status: &Value| {
+                status["state"] != "waiting"
+                    || status["next_try_at"].as_u64() > Some(now_ms() - 3 * HOUR_MS)
+            };
+            let status = fixture.until(sink, "status", was_retried).await;
+            assert_eq!(status["state"], "waiting", "one hour is left: {status}");
+            assert_eq!(status["off_at"], *off_at, "a restart doesn't extend the five days");
+        }
+
+        start_hours_ago(&mut fixture.cluster, 0).await;
+        for (sink, http_status) in sinks.iter().zip([503, 404]) {
+            let status = fixture.wait_state(sink, "off").await;
+            assert!(text(&status, "advice").contains("five days"), "{status}");
+            assert_eq!([&status["status"], &status["dead_letters"]], [http_status, 0], "{status}");
+        }
+        assert!(fixture.any.read("/orgs/acme/audit").await.to_string().contains("halt_sink"));
+        fixture.field.put("sensors:0", 2);
+        wait_content(&fixture, (FORMATION, "sensors:0"), &json!({ "value": 2 })).await;
+
+        for (sink, receiver) in sinks.iter().zip([&down, &rejecting]) {
+            receiver.fail(None);
+            fixture.sink(&format!("resume {sink}")).json();
+            wait_delivered(&fixture, sink).await;
+            fixture.wait_state(sink, "running").await;
+        }
+        assert_eq!(replayed(&down.events()).into_values().collect::<Vec<_>>(), [2, 1, 1]);
+        let table = follow_chains(&rejecting.events());
+        assert_eq!(table.values().map(|content| &content["value"]).collect::<Vec<_>>(), [2, 1, 1]);
+    });
+}
+
+#[test]
+fn a_sink_is_suspended_at_10000_dead_letters_and_loses_no_event() {
+    const DOCUMENTS: u64 = 200;
+    run_in_bursts(1, async |fixture| {
+        let rounds = DEAD_LETTERS_MAX / DOCUMENTS + 1;
+        let write = || (0..rounds).for_each(|round| fixture.write(DOCUMENTS, round));
+        let dead_letters = overflow_and_redrive(&fixture, rounds * DOCUMENTS, write).await;
+        assert_eq!(dead_letters, DEAD_LETTERS_MAX);
+    });
+}
+
+#[test]
+fn a_sink_is_suspended_at_64_mib_of_dead_letters_and_loses_no_event() {
+    const VALUE_BYTES: u64 = 800_000;
+    run_in_bursts(1, async |fixture| {
+        let fitting = DEAD_LETTER_BYTES_MAX / VALUE_BYTES;
+        let write = || fixture.write(fitting + 2, random_text(VALUE_BYTES as usize));
+        assert_eq!(overflow_and_redrive(&fixture, fitting + 2, write).await, fitting);
+    });
+}
+
+/// Has a receiver reject the events that `write` causes until its sink is suspended, and then checks that a redrive
+/// resumes the sink and delivers them all. Returns the number of dead letters at the suspension.
+async fn overflow_and_redrive(fixture: &Fixture, events: u64, write: impl Fn()) -> u64 {
+    fixture.any.patch("/orgs/acme", &json!({ "quotas": { "max_journal_bytes": 1 << 30 } })).await;
+    let receiver = Receiver::start().await;
+    receiver.reject(Some("sensors:"));
+    let sink = fixture.webhook(&receiver, "--attempts-max 1 --batch-max 100");
+    write();
+    let status = fixture.wait_state(&sink, "suspended").await;
+    assert!(text(&status, "advice").contains("dead-letter limit"), "{status}");
+
+    receiver.reject(None);
+    fixture.sink(&format!("dead-letters redrive {sink} --all")).json();
+    fixture.wait_cursor(&sink, events, 0).await;
+    fixture.wait_state(&sink, "running").await;
+    let delivered = receiver.events();
+    let entry = |event: &Value| (text(event, "event_id"), text(event, "document_id"));
+    let expected: BTreeMap<_, _> = delivered.iter().map(entry).collect();
+    assert_eq!(expected.len() as u64, events);
+    let bodies: Vec<_> = delivered.iter().map(|event| event.to_string().into_bytes()).collect();
+    check_sink(&sink, &bodies, &expected, &mut BTreeMap::new());
+    status["dead_letters"].as_u64().expect("a number")
+}
