@@ -1,5 +1,7 @@
 //! Jobs report their progress on every node, can be canceled, and survive a leader change.
 
+use std::time::Duration;
+
 use reqwest::Method;
 use serde_json::json;
 
@@ -8,6 +10,7 @@ use crate::support::cli;
 use crate::support::cluster::Cluster;
 use crate::support::deliveries::{create_file_and_webhook, text};
 use crate::support::device_fleet::DeviceFleet;
+use crate::support::wait_for;
 use crate::support::webhook::Receiver;
 
 #[test]
@@ -23,6 +26,8 @@ fn a_redrive_a_verification_and_a_backup_are_finished_by_the_next_leader() {
             "/orgs/acme/sinks/{}",
             create_file_and_webhook(&fixture.any, &receiver).await["webhook"]
         );
+        // Without a limit, a receiver that rejects everything counts as down.
+        fixture.any.patch(&sink, &json!({ "attempts_max": 1 })).await;
         (1..=3).for_each(|number| field.put(&format!("orders:{number}"), number));
         fixture.until(&format!("{sink}/cursor"), |cursor| cursor["dead_letters"] == 3).await;
         fixture.any.read(&format!("{sink}/dead-letters/1")).await;
@@ -41,6 +46,15 @@ fn a_redrive_a_verification_and_a_backup_are_finished_by_the_next_leader() {
                 .to_owned()
         };
         any.create(&format!("{sink}/pause"), &json!({})).await;
+        // The worker stops shortly after the pause, and would otherwise start on the redrive.
+        let leader = fixture.cluster.api(fixture.cluster.leader().await);
+        wait_for("the sink's worker to stop", Duration::from_secs(30), || async {
+            let metrics = leader.get("/metrics").await?.body;
+            let workers =
+                metrics.lines().filter(|line| line.starts_with("peat_cdc_cursor{")).count();
+            if workers == 1 { Ok(()) } else { Err(format!("{workers} workers")) }
+        })
+        .await;
         let cancel = format!("job cancel {}", redrive().await);
         let viewer = fixture.token("org-viewer").await;
         fixture.run_as(&viewer, &cancel).failed(5);

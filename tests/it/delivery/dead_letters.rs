@@ -57,7 +57,8 @@ fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
         let rejected = CHANGES / DOCUMENTS;
         at_the_end("all but one document is delivered", rejected).await;
         let first = dead_letters(&any, webhook).await.remove(0);
-        assert_eq!((&first["state"], &first["attempts"]), (&json!("refused"), &json!(1)));
+        assert_eq!(first["state"], "refused");
+        assert!(first["attempts"].as_u64() >= Some(3), "one rejection proves nothing: {first}");
         assert!(text(&first, "answer").contains("422"), "{first}");
         let opened = format!("/orgs/acme/sinks/{webhook}/dead-letters/{}", first["sequence"]);
         assert_eq!(any.read(&opened).await["event"]["event_id"], first["event_id"]);
@@ -71,7 +72,12 @@ fn rejected_events_block_nothing_else_and_arrive_in_order_when_redriven() {
         assert_eq!(any.create(&path, &all).await, json!({ "letters": 1 }));
         wait_for("it is rejected again", TIMEOUT, || async {
             let again = any.get_json(&opened).await?;
-            if again["attempts"] == 2 { Ok(()) } else { Err(again.to_string()) }
+            let was_attempted = again["attempts"].as_u64() > first["attempts"].as_u64();
+            if was_attempted && again["state"] == "refused" {
+                Ok(())
+            } else {
+                Err(again.to_string())
+            }
         })
         .await;
         receiver.reject(None);
@@ -104,6 +110,8 @@ fn dead_letters_are_listed_filtered_and_discarded_from_the_command_line() {
         let mut field = DeviceFleet::start(&any, 1, 6, 3).await;
         let sinks = create_file_and_webhook(&any, &receiver).await;
         let webhook = &sinks["webhook"];
+        // Without a limit, a receiver that rejects everything counts as down.
+        any.patch(&format!("/orgs/acme/sinks/{webhook}"), &json!({ "attempts_max": 1 })).await;
         field.begin_writing();
         wait_for("everything is rejected", TIMEOUT, || async {
             let found = any.get_json(&format!("/orgs/acme/sinks/{webhook}/cursor")).await?;

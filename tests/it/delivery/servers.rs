@@ -51,7 +51,9 @@ fn redis_entries_use_their_sequence_as_id_and_foreign_entries_cause_no_event_los
         };
         let port = ports::free();
         let dropper = ResponseDropper::start(port, redis.port, b"EVAL").await;
-        let sink = fixture.create(json!({ "sink_type": Kind::Redis.sink_type(port) })).await;
+        // No event follows the rejected one, so only a limit makes it a dead letter.
+        let sink = json!({ "sink_type": Kind::Redis.sink_type(port), "attempts_max": 1 });
+        let sink = fixture.create(sink).await;
         fixture.write(3, 1);
         fixture.wait_cursor(&sink, 3, 0).await;
         assert!(redis.query(&["XRANGE", "peat", "2-0", "2-0"]).contains("\"sequence\":2,"));
@@ -120,23 +122,23 @@ fn postgres_has_the_latest_version_of_each_document_and_reports_missing_columns(
         fixture.field.delete("sensors:1");
         // Postgres can't store the NUL character.
         fixture.field.put("sensors:2", "a\0b");
-        fixture.wait_cursor(&sink, 6, 1).await;
+        fixture.wait_cursor(&sink, 6, 0).await;
         let rows = "SELECT d.document_id, deleted, content->>'value', document_sequence
                     FROM peat.documents d JOIN peat.events USING (sequence, event_id) ORDER BY 1";
         assert_eq!(
             postgres.query(&[rows]),
-            format!("sensors:0|f|{special_chars}|2\nsensors:1|t||2\nsensors:2|f|1|1\n")
+            format!("sensors:0|f|{special_chars}|2\nsensors:1|t||2\nsensors:2|f|a\u{fffd}b|2\n")
         );
 
         fixture.field.put("platforms:1", 0.1);
-        fixture.wait_cursor(&sink, 7, 1).await;
+        fixture.wait_cursor(&sink, 7, 0).await;
         assert_eq!(
             postgres.query(&["SELECT content FROM peat.documents WHERE sequence = 7"]),
             "{\"value\": 0.1}\n"
         );
 
-        let page =
-            std::fs::read_to_string(root().join("docs/reference/sinks.md")).expect("the page");
+        let page = std::fs::read_to_string(root().join("docs/reference/sinks/postgres.md"))
+            .expect("the page");
         let query = page
             .split("```")
             .find_map(|block| block.strip_prefix("sql"))
