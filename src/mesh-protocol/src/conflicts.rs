@@ -102,7 +102,7 @@ fn outermost_hidden<'p>(
     })
 }
 
-fn is_from(change: &Change, id: &ObjId) -> bool {
+pub(crate) fn is_from(change: &Change, id: &ObjId) -> bool {
     matches!(id, ObjId::Id(counter, actor, _)
         if actor == change.actor_id() && *counter >= change.start_op().get())
 }

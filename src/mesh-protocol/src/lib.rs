@@ -26,6 +26,7 @@ pub mod certificate;
 mod clock;
 mod compat;
 mod conflicts;
+mod counters;
 pub mod credentials;
 mod derive;
 pub mod dialect;

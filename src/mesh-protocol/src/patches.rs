@@ -34,6 +34,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use crate::conflicts::{Loser, losers};
+use crate::counters::may_be_mispatched;
 use crate::json::{self, WRAPPING_KEY, scalar};
 
 #[doc(hidden)]
@@ -53,10 +54,15 @@ pub fn of_change(document: &Automerge, change: &Change, patches: &[Patch]) -> St
     let losers = losers(document, change);
     let wrapped = json::wrapped_text(document);
     let conflicts = losers.iter().map(|loser| conflict(document, change, loser, wrapped.is_some()));
-    if let Some(content) = &wrapped {
-        return array(
-            std::iter::once(document_patch("put", Some(WRAPPING_KEY), content)).chain(conflicts),
-        );
+    let whole = match &wrapped {
+        Some(content) => Some(document_patch("put", Some(WRAPPING_KEY), content)),
+        None if may_be_mispatched(document, change, patches) => {
+            Some(document_patch("put", None, &json::content_text(document)))
+        }
+        None => None,
+    };
+    if let Some(whole) = whole {
+        return array(std::iter::once(whole).chain(conflicts));
     }
     let paths: BTreeSet<&[Prop]> = losers.iter().map(|loser| loser.path.as_slice()).collect();
     let is_superseded = |patch: &Patch| {

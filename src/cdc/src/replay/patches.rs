@@ -113,10 +113,17 @@ mod tests {
             (Some((Some(ObjType::List), _, id)), roll @ 0..6) => match (device.length(&id), roll) {
                 (length @ 1.., 0) => device.delete(&id, random.usize(..length)).unwrap(),
                 (length @ 1.., 1) => device.put(&id, random.usize(..length), ()).unwrap(),
+                (length, 2) => {
+                    device.insert(&id, random.usize(..=length), ScalarValue::counter(1)).unwrap()
+                }
+                (1.., 3) if device.get(&id, 0).unwrap().unwrap().0.is_counter() => {
+                    device.increment(&id, 0, 2).unwrap();
+                    device.insert(&id, 1, number).unwrap();
+                }
                 (length, _) => device.insert(&id, random.usize(..=length), number).unwrap(),
             },
             (Some((Some(ObjType::Map), _, id)), 0..6) => device.put(&id, key, number).unwrap(),
-            (Some((None, true, _)), 0..6) if device.get_all(ROOT, key).unwrap().len() == 1 => {
+            (Some((None, true, _)), 0..6) => {
                 device.increment(ROOT, key, 2).unwrap();
             }
             _ => match random.u8(..6) {
