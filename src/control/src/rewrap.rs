@@ -28,7 +28,7 @@ use tracing::{info, warn};
 /// Maximum number of secrets per command.
 const STEP_SECRETS_MAX: usize = 32;
 /// Total envelope size in bytes at which no more secrets are added to a command.
-const STEP_BYTES: usize = 512 << 10;
+const STEP_BYTES: usize = 256 << 10;
 /// Delay before retrying a failed step, for example after an unresponsive provider or a lost proposal.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 

@@ -64,7 +64,7 @@ pub use transit::TransitKey;
 pub use vault::{GivenSecret, Login, Vault, VaultError, VaultSettings};
 
 /// Maximum size of a secret, in bytes.
-pub const SECRET_BYTES_MAX: usize = 256 << 10;
+pub const SECRET_BYTES_MAX: usize = 640 << 10;
 
 /// Identifies the record that a secret is encrypted for. An envelope decrypts only with the same binding.
 #[derive(Clone, Copy, Debug)]
