@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use peat_gateway_state::ReadError;
 use peat_gateway_state::record::{Cursor, Sink};
+use peat_gateway_state::{ReadError, query};
 use thiserror::Error;
 
 use super::content;
@@ -80,6 +80,12 @@ async fn open<J: Journal>(
             let stored = content::document(reader.view().as_ref(), &org, app, key)?;
             Ok(stored.map(|stored| preparer.prepare(&stored)))
         }),
+        has_formation: {
+            let (reader, org) = (Arc::clone(journal), sink.org_id.clone());
+            Arc::new(move |app| {
+                !matches!(query::formation(reader.view().as_ref(), &org, app), Ok(None))
+            })
+        },
         payload: sink.payload.unwrap_or_default(),
         checkpoint: cursor.checkpoint.clone(),
         lineage,

@@ -68,6 +68,8 @@ pub struct OpenContext<'o> {
     pub node: &'o NodeSettings,
     /// The organization's documents, unwrapped and redacted like the sink's events.
     pub documents: Documents,
+    /// Whether one of the organization's formations still exists. Blocks the calling thread.
+    pub has_formation: Arc<dyn Fn(&AppId) -> bool + Send + Sync>,
     /// How the sink's events describe their documents.
     pub payload: Payload,
     /// The committed [`Destination::checkpoint`]. It may describe an earlier round or earlier settings of the sink.
@@ -99,6 +101,7 @@ impl<'o> OpenContext<'o> {
             epoch: Epoch(0),
             node,
             documents,
+            has_formation: Arc::new(|_| true),
             payload: Payload::Patches,
             checkpoint: None,
             lineage: None,

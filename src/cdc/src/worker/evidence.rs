@@ -106,9 +106,14 @@ impl Evidence {
         })
     }
 
+    /// Returns the number of strikes against a lane's first event.
+    pub(super) fn strikes(&self, lane: usize) -> u32 {
+        self.suspects.get(&lane).map_or(0, |suspect| suspect.strikes)
+    }
+
     /// Whether a lane's first event fails while others succeed.
     pub(super) fn is_bad(&self, lane: usize) -> bool {
-        self.suspects.get(&lane).is_some_and(|suspect| suspect.strikes >= STRIKES_MAX)
+        self.strikes(lane) >= STRIKES_MAX
     }
 
     /// Presumes the failing events to be bad if each has failed for `wait`, and overlapped a successful attempt.

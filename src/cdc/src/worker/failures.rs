@@ -93,10 +93,16 @@ impl<J: Journal> Worker<J> {
         let may_be_outage = self.lanes.is_isolated(lane)
             && !self.evidence.implicates(lane)
             && self.sink.attempts_max.is_none();
+        // The failures before the first strike may have been an outage, and mustn't slow down the verdict.
+        let step = if self.lanes.is_isolated(lane) && self.sink.attempts_max.is_none() {
+            self.evidence.strikes(lane)
+        } else {
+            failures
+        };
         let delay = if may_be_outage {
             self.hold(lane)
         } else {
-            self.wake_after(lane, backoff.delay(failures))
+            self.wake_after(lane, backoff.delay(step))
         };
         // Log at exponentially growing intervals, so that a long outage doesn't flood the log.
         self.failed_attempts += 1;
