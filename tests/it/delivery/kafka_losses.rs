@@ -1,0 +1,111 @@
+//! A Kafka sink notices when the brokers lose what they acknowledged, and delivers it again.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use reqwest::Method;
+use serde_json::Value;
+
+use super::consumer::wait_delivered;
+use super::kafka_admin::{create_topic, delete_records, delete_topic, produce, records, sink_to};
+use super::{Fixture, run_in_bursts};
+use crate::support::deliveries::text;
+use crate::support::sink_servers::{Kind, Server};
+
+const DOCUMENTS: u64 = 5;
+
+fn repairs(status: &Value) -> Vec<String> {
+    status["repairs"].as_array().into_iter().flatten().map(|one| text(one, "reason")).collect()
+}
+
+/// Changes every document for the `round`th time, and waits for the sinks.
+async fn write_round(fixture: &Fixture, sinks: &[&String], round: u64) {
+    fixture.write(DOCUMENTS, round);
+    for sink in sinks {
+        fixture.wait_cursor(sink, round * DOCUMENTS, 0).await;
+    }
+}
+
+/// Waits for a sink's `count`th repair, and asserts that the topic then has the events of all rounds.
+async fn assert_repaired(
+    fixture: &Fixture,
+    (kafka, topic, sink): (&Server, &str, &str),
+    (count, reason): (usize, &str),
+    rounds: u64,
+) {
+    fixture.until(sink, "status", |status| repairs(status).len() >= count).await;
+    wait_delivered(fixture, sink).await;
+    let found = repairs(&fixture.sink(&format!("status {sink}")).json());
+    assert!(found.len() == count && found.iter().any(|one| one.contains(reason)), "{found:?}");
+    let events: BTreeSet<_> =
+        records(kafka, topic).into_iter().filter(|line| line.contains("event_id")).collect();
+    assert_eq!(events.len() as u64, rounds * DOCUMENTS, "{topic}");
+}
+
+fn copy_directory(kafka: &Server, from: &str, to: &str) {
+    std::fs::remove_dir_all(kafka.directory().join(to)).ok();
+    let mut copy = Command::new("cp");
+    let copied = copy.args(["-a", from, to]).current_dir(kafka.directory()).status();
+    assert!(copied.expect("cp runs").success());
+}
+
+#[test]
+fn kafka_sinks_repair_recreated_and_restored_topics_even_if_other_records_hide_the_loss() {
+    run_in_bursts(1, async |mut fixture| {
+        let started = Server::prepare(Kind::Kafka).started("auto.create.topics.enable=false");
+        let Some(mut kafka) = started.await else { return };
+        for topic in ["own.field", "shared"] {
+            create_topic(&kafka, topic, (1, 1), &[]).await;
+        }
+        let own = sink_to(&fixture, kafka.port, "own.{app_id}", "");
+        let shared = sink_to(&fixture, kafka.port, "shared", "");
+        let (sinks, others) = ([&own, &shared], "key|from another producer\n".repeat(100));
+
+        // Neither other producers nor deleted records are losses. The counts of repairs below would show one.
+        write_round(&fixture, &sinks, 1).await;
+        produce(&kafka, "shared", &others);
+        write_round(&fixture, &sinks, 2).await;
+        delete_records(&kafka, "shared").await;
+        write_round(&fixture, &sinks, 3).await;
+
+        // Only the committed checkpoint can reveal what happens while the gateway is down.
+        fixture.cluster.nodes[0].stop();
+        for topic in ["own.field", "shared"] {
+            delete_topic(&kafka, topic).await;
+        }
+        create_topic(&kafka, "shared", (1, 1), &[]).await;
+        produce(&kafka, "shared", &others.repeat(2));
+        fixture.cluster.start_all();
+        fixture.cluster.wait_ready().await;
+        assert_repaired(&fixture, (&kafka, "shared", &shared), (1, "other records"), 3).await;
+        let is_warned =
+            |status: &Value| status["warnings"].to_string().contains("no longer exists");
+        fixture.until(&own, "status", is_warned).await;
+        create_topic(&kafka, "own.field", (1, 1), &[]).await;
+        write_round(&fixture, &sinks, 4).await;
+        assert_repaired(&fixture, (&kafka, "own.field", &own), (1, "went back"), 4).await;
+
+        for partition in ["own.field-0", "shared-0"] {
+            copy_directory(&kafka, &format!("data/{partition}"), partition);
+        }
+        write_round(&fixture, &sinks, 5).await;
+        fixture.sink(&format!("pause {shared}")).json();
+        kafka.kill();
+        for partition in ["own.field-0", "shared-0"] {
+            copy_directory(&kafka, partition, &format!("data/{partition}"));
+        }
+        kafka.restart().await;
+        produce(&kafka, "shared", &others);
+        fixture.sink(&format!("resume {shared}")).json();
+        write_round(&fixture, &sinks, 6).await;
+        assert_repaired(&fixture, (&kafka, "own.field", &own), (2, "went back"), 6).await;
+        assert_repaired(&fixture, (&kafka, "shared", &shared), (2, "other records"), 6).await;
+
+        // The topic of a deleted formation isn't missed.
+        delete_topic(&kafka, "own.field").await;
+        fixture.until(&own, "status", is_warned).await;
+        let deleted = fixture.any.send(Method::DELETE, "/orgs/acme/formations/field", None, &[]);
+        deleted.await.expect("a response");
+        fixture.until(&own, "status", |status| !is_warned(status)).await;
+    });
+}
