@@ -1,127 +1,243 @@
-//! The sink's tables (`tables.sql`) and SQL statements. Rows are sent as one JSON array per statement.
+//! Creates the sink's tables (`tables.sql`), and checks that the sink can use them.
 
-use tokio_postgres::{Client, Error, Statement};
+use std::collections::{BTreeMap, BTreeSet};
+
+use peat_gateway_state::record::Payload;
+
+use super::positions;
+use super::sql::{Sql, column};
+use super::text::Charset;
+use crate::sinks::{Failure, FailureClass};
 
 const TABLES: &str = include_str!("tables.sql");
 
-const FOUND: &str = "
-    SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1),
-           (SELECT count(*) = 3 FROM pg_tables WHERE schemaname = $1 AND tablename IN ('events', 'documents', 'positions'))";
+/// Each table with the columns that every release has created.
+const REQUIRED: [(&str, &str); 3] = [
+    (
+        "events",
+        "sequence event_id org_id app_id document_id document_sequence kind change_hash actor_id observed_at patches",
+    ),
+    (
+        "documents",
+        "org_id app_id document_id sequence event_id content_sequence modified_at deleted content",
+    ),
+    ("positions", "writer sequence"),
+];
 
-const OUTDATED: &str = "
-    SELECT app_id, document_id
-    FROM json_to_recordset($1::text::json) AS sent (org_id text, app_id text, document_id text, sequence bigint)
-    WHERE sent.sequence > coalesce((
-        SELECT content_sequence FROM {schema}.documents kept
-        WHERE (kept.org_id, kept.app_id, kept.document_id) = (sent.org_id, sent.app_id, sent.document_id)), 0)";
+/// Columns of `events` that tables created by earlier releases lack, with their types.
+type Added = [(&'static str, &'static str); 3];
+const PROVENANCE: Added =
+    [("received_from", "text"), ("diverged", "boolean"), ("versions", "jsonb")];
+const IMAGES: Added = [("op", "text"), ("before", "jsonb"), ("after", "jsonb")];
 
-const POSITION: &str = "
-    INSERT INTO {schema}.positions AS kept (writer, sequence) VALUES ($1, $2)
-    ON CONFLICT (writer) DO UPDATE SET sequence = greatest(kept.sequence, excluded.sequence)
-    RETURNING sequence";
+const SESSION: &str = "
+    SELECT quote_ident(current_user), quote_ident(current_database()), quote_ident($1),
+           (SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = $1),
+           current_setting('server_encoding'),
+           pg_encoding_max_length(pg_char_to_encoding(current_setting('server_encoding')::name)) = 1";
+
+const COLUMNS: &str = "
+    SELECT relname::text, attname::text, has_column_privilege(attrelid, attnum, 'INSERT'),
+           has_any_column_privilege(attrelid, 'SELECT') AND has_any_column_privilege(attrelid, 'INSERT')
+               AND (relname = 'events' OR has_any_column_privilege(attrelid, 'UPDATE'))
+    FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid JOIN pg_namespace ON pg_namespace.oid = relnamespace
+    WHERE nspname = $1 AND relname IN ('events', 'documents', 'positions') AND attnum > 0 AND NOT attisdropped";
+
+/// Makes sinks that start at the same time create the tables one after the other. The key is "peat" in ASCII.
+const LOCK_CREATION: &str = "SELECT pg_advisory_xact_lock(1885692276)";
+
+const CHARACTERS: &str = "
+    SELECT convert_from(decode($1, 'hex'), current_setting('server_encoding')::name)";
 
 const EVENTS: &str = "
     INSERT INTO {schema}.events
         (sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id, observed_at, patches
-         {provenance})
+         {added})
     SELECT sequence, event_id, org_id, app_id, document_id, document_sequence, kind, change_hash, actor_id,
-           to_timestamp(timestamp_ms / 1000), patches {provenance}
-    FROM jsonb_to_recordset($1::text::jsonb) AS sent (
+           to_timestamp(timestamp_ms / 1000), patches {added}
+    FROM jsonb_to_recordset($1::jsonb) AS sent (
         sequence bigint, event_id text, org_id text, app_id text, document_id text, document_sequence bigint, kind text,
         change_hash text, actor_id text, timestamp_ms float8, patches jsonb,
-        received_from text, diverged boolean, versions jsonb)
+        received_from text, diverged boolean, versions jsonb, op text, before jsonb, after jsonb)
     ON CONFLICT DO NOTHING";
 
-/// The columns of `events` that tables created by earlier releases lack.
-const PROVENANCE: &str = ", received_from, diverged, versions";
-
-const PROVENANCE_WRITABLE: &str = "
-    SELECT count(*) = 3 FROM pg_attribute
-    WHERE attrelid = $1::text::regclass AND attname IN ('received_from', 'diverged', 'versions')
-      AND has_column_privilege(attrelid, attnum, 'INSERT')";
-
-/// One implicit transaction. While `ALTER TABLE` waits for its lock, it blocks every other query on
-/// the table, so it gives up early.
-const ADD_PROVENANCE: &str = "
-    SET LOCAL lock_timeout = '2s';
-    ALTER TABLE {schema}.events
-        ADD COLUMN IF NOT EXISTS received_from text,
-        ADD COLUMN IF NOT EXISTS diverged boolean,
-        ADD COLUMN IF NOT EXISTS versions jsonb";
-
-const CONTENTS: &str = "
-    INSERT INTO {schema}.documents AS kept
-        (org_id, app_id, document_id, sequence, event_id, content_sequence, modified_at, deleted, content)
-    SELECT org_id, app_id, document_id, sequence, event_id, content_sequence, to_timestamp(modified_ms / 1000),
-           content IS NULL, content::jsonb
-    FROM json_to_recordset($1::text::json) AS sent (
-        org_id text, app_id text, document_id text, sequence bigint, event_id text, content_sequence bigint,
-        modified_ms float8, content text)
-    ON CONFLICT (org_id, app_id, document_id) DO UPDATE
-    SET (sequence, event_id, content_sequence, modified_at, deleted, content) =
-        (excluded.sequence, excluded.event_id, excluded.content_sequence, excluded.modified_at, excluded.deleted, excluded.content)
-    WHERE kept.content_sequence < excluded.content_sequence";
-
-const NEWEST_EVENTS: &str = "
-    UPDATE {schema}.documents kept SET sequence = sent.sequence, event_id = sent.event_id
-    FROM json_to_recordset($1::text::json) AS sent (org_id text, app_id text, document_id text, sequence bigint, event_id text)
-    WHERE (kept.org_id, kept.app_id, kept.document_id) = (sent.org_id, sent.app_id, sent.document_id)
-      AND kept.sequence < sent.sequence";
-
-/// The statements, prepared on one connection.
-pub(super) struct Statements {
-    /// Finds the documents whose rows don't reflect the given events yet.
-    pub(super) outdated: Statement,
-    /// Advances a writer's position, locks its row until the transaction ends, and returns the position.
-    pub(super) position: Statement,
-    /// Inserts a batch into the events table.
-    pub(super) events: Statement,
-    /// Writes the current content of a batch's documents.
-    pub(super) contents: Statement,
-    /// Records the latest event for documents whose content was already up to date.
-    pub(super) newest_events: Statement,
+/// What the server's catalog reports about the sink's schema. Names are quoted for use in a remedy.
+pub(super) struct Catalog {
+    user: String,
+    database: String,
+    schema: String,
+    /// Whether the user may use the schema; `None` if it doesn't exist.
+    has_usage: Option<bool>,
+    encoding: String,
+    is_single_byte: bool,
+    tables: BTreeMap<String, Table>,
 }
 
-impl Statements {
-    /// Creates the schema and tables if they are missing, and prepares the statements. Fails if a table lacks
-    /// a required column.
-    pub(super) async fn prepare(client: &Client, schema: &str) -> Result<Self, Error> {
-        let quoted = format!("\"{}\"", schema.replace('"', "\"\""));
-        let in_schema = |sql: &str| sql.replace("{schema}", &quoted);
-        // `IF NOT EXISTS` requires the CREATE privilege even if the object already exists.
-        let found = client.query_one(FOUND, &[&schema]).await?;
-        if !found.try_get::<_, bool>(0)? {
-            client.batch_execute(&in_schema("CREATE SCHEMA IF NOT EXISTS {schema}")).await?;
-        }
-        if !found.try_get::<_, bool>(1)? {
-            client.batch_execute(&in_schema(TABLES)).await?;
-        }
-        let insert = |columns| in_schema(&EVENTS.replace("{provenance}", columns));
-        // Prepared first, so that an unrelated table named `events` fails here and isn't altered.
-        let mut events = client.prepare(&insert("")).await?;
-        let has_provenance = async || {
-            let table = in_schema("{schema}.events");
-            client.query_one(PROVENANCE_WRITABLE, &[&table]).await?.try_get::<_, bool>(0)
-        };
-        let mut altered = Ok(());
-        if !has_provenance().await? {
-            altered = client.batch_execute(&in_schema(ADD_PROVENANCE)).await;
-        }
-        if has_provenance().await? {
-            events = client.prepare(&insert(PROVENANCE)).await?;
-        } else {
-            tracing::warn!(
-                schema,
-                error = altered.as_ref().err().map(super::client::error_message),
-                "can't add or write the columns received_from, diverged and versions of the Postgres table events; writing events without them"
-            );
+#[derive(Default)]
+struct Table {
+    /// Each column, and whether the user may insert into it.
+    columns: BTreeMap<String, bool>,
+    is_granted: bool,
+}
+
+impl Catalog {
+    /// Reads the catalog, which requires no privileges.
+    pub(super) async fn read(sql: &Sql) -> Result<Self, Failure> {
+        let session = sql.query_one("look for the tables", SESSION, &[&sql.schema]).await?;
+        let mut tables = BTreeMap::<String, Table>::new();
+        for row in sql.query("look for the tables", COLUMNS, &[&sql.schema]).await? {
+            let table = tables.entry(column(&row, 0)?).or_default();
+            table.columns.insert(column(&row, 1)?, column(&row, 2)?);
+            table.is_granted = column(&row, 3)?;
         }
         Ok(Self {
-            outdated: client.prepare(&in_schema(OUTDATED)).await?,
-            position: client.prepare(&in_schema(POSITION)).await?,
-            events,
-            contents: client.prepare(&in_schema(CONTENTS)).await?,
-            newest_events: client.prepare(&in_schema(NEWEST_EVENTS)).await?,
+            user: column(&session, 0)?,
+            database: column(&session, 1)?,
+            schema: column(&session, 2)?,
+            has_usage: column(&session, 3)?,
+            encoding: column(&session, 4)?,
+            is_single_byte: column(&session, 5)?,
+            tables,
         })
+    }
+
+    /// Returns the first of the sink's tables that doesn't exist.
+    pub(super) fn missing_table(&self) -> Option<&'static str> {
+        REQUIRED.into_iter().map(|(name, _)| name).find(|name| !self.tables.contains_key(*name))
+    }
+
+    /// Creates what is missing, and returns the statement that inserts a JSON array of events.
+    pub(super) async fn prepare(mut self, sql: &Sql, payload: Payload) -> Result<String, Failure> {
+        // Checked first, so that an unrelated table named `events` isn't altered.
+        self.check_tables()?;
+        if self.missing_table().is_some() {
+            self.create(sql).await?;
+            self = Self::read(sql).await?;
+        }
+        let mut added = Vec::new();
+        match self.add_columns(sql, PROVENANCE).await? {
+            Ok(()) => added.extend(PROVENANCE),
+            Err(reason) => tracing::warn!(
+                schema = sql.schema,
+                reason,
+                "can't add or write the columns received_from, diverged and versions of the Postgres table events; writing events without them"
+            ),
+        }
+        if payload == Payload::State {
+            self.add_columns(sql, IMAGES).await?.map_err(|reason| {
+                Failure::down(format!(
+                    "the state payload needs the columns op, before and after: {reason}"
+                ))
+            })?;
+            added.extend(IMAGES);
+        }
+        let added: Vec<_> = added.iter().flat_map(|(name, _)| [", ", name]).collect();
+        Ok(EVENTS.replace("{added}", &added.concat()))
+    }
+
+    /// Returns the characters that the database can store.
+    pub(super) async fn charset(&self, sql: &Sql) -> Result<Charset, Failure> {
+        if self.encoding == "UTF8" {
+            return Ok(Charset::Unicode);
+        }
+        if !self.is_single_byte || self.encoding == "SQL_ASCII" {
+            return Ok(Charset::Other);
+        }
+        // The server rejects a byte that its encoding leaves unassigned, so a range with one is split.
+        let (mut characters, mut ranges) = (BTreeSet::new(), vec![Vec::from_iter(0x80..=u8::MAX)]);
+        while let Some(bytes) = ranges.pop() {
+            match sql.query_one("read the encoding", CHARACTERS, &[&hex::encode(&bytes)]).await {
+                Ok(row) => characters.extend(column::<&str>(&row, 0)?.chars()),
+                Err(failure) if failure.class != FailureClass::Rejected => return Err(failure),
+                Err(_) if bytes.len() == 1 => {}
+                Err(_) => ranges.extend(bytes.chunks(bytes.len() / 2).map(<[u8]>::to_vec)),
+            }
+        }
+        Ok(Charset::SingleByte(characters))
+    }
+
+    /// Fails if an existing table lacks a column, or the user lacks a privilege.
+    fn check_tables(&self) -> Result<(), Failure> {
+        let Self { user, schema, .. } = self;
+        let mut grants = Vec::new();
+        if self.has_usage == Some(false) {
+            grants.push(format!("GRANT USAGE ON SCHEMA {schema} TO {user};"));
+        }
+        for (name, columns) in REQUIRED {
+            let Some(table) = self.tables.get(name) else { continue };
+            let missing: Vec<_> =
+                columns.split(' ').filter(|name| !table.columns.contains_key(*name)).collect();
+            if !missing.is_empty() {
+                return Err(Failure::down(format!(
+                    "the table {schema}.{name} lacks the columns {}; add them as in tables.sql, or give the sink another schema",
+                    missing.join(", ")
+                )));
+            }
+            if !table.is_granted {
+                grants.push(format!("GRANT SELECT, INSERT, UPDATE ON {schema}.{name} TO {user};"));
+            }
+        }
+        if grants.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::down(format!(
+            "permission denied for schema {schema} or its tables; as their owner, run: {}",
+            grants.join(" ")
+        )))
+    }
+
+    async fn create(&self, sql: &Sql) -> Result<(), Failure> {
+        let Self { user, database, schema, .. } = self;
+        // `IF NOT EXISTS` requires the CREATE privilege even if the object already exists.
+        let (create_schema, parent) = match self.has_usage {
+            None => ("CREATE SCHEMA IF NOT EXISTS {schema};", format!("DATABASE {database}")),
+            Some(_) => ("", format!("SCHEMA {schema}")),
+        };
+        sql.begin().await?;
+        sql.script("create the tables", LOCK_CREATION).await?;
+        // A sink that has just created the tables must not be made to repair them.
+        if Self::read(sql).await?.missing_table().is_none() {
+            return sql.commit().await;
+        }
+        let script = format!("{create_schema} {TABLES}");
+        sql.script("create the tables", &script).await.map_err(|failure| {
+            if !failure.reason.contains("SQLSTATE 42501") {
+                return failure;
+            }
+            Failure::down(format!(
+                "{failure}; create them with tables.sql, or as an administrator, run: GRANT CREATE ON {parent} TO {user};"
+            ))
+        })?;
+        positions::renew_all_generations(sql).await?;
+        sql.commit().await
+    }
+
+    /// Adds columns to `events` if it lacks them. The inner error explains why the sink can't write them.
+    async fn add_columns(
+        &mut self,
+        sql: &Sql,
+        columns: Added,
+    ) -> Result<Result<(), String>, Failure> {
+        let state = |catalog: &Self| {
+            columns.map(|(name, _)| catalog.tables.get("events")?.columns.get(name).copied())
+        };
+        if state(self).contains(&None) {
+            let additions = columns.map(|(name, kind)| format!("ADD IF NOT EXISTS {name} {kind}"));
+            let alter = format!("ALTER TABLE {}.events {};", self.schema, additions.join(", "));
+            // One implicit transaction. While `ALTER TABLE` waits for its lock, it blocks every other query on the
+            // table, so it gives up early.
+            let script = format!("SET LOCAL lock_timeout = '2s'; {alter}");
+            if let Err(failure) = sql.script("add them", &script).await {
+                return Ok(Err(format!("{failure}; as the table's owner, run: {alter}")));
+            }
+            *self = Self::read(sql).await?;
+        }
+        if state(self) == [Some(true); 3] {
+            return Ok(Ok(()));
+        }
+        Ok(Err(format!(
+            "permission denied; as the table's owner, run: GRANT INSERT ON {}.events TO {};",
+            self.schema, self.user
+        )))
     }
 }

@@ -13,6 +13,10 @@ CREATE TABLE IF NOT EXISTS {schema}.events (
     received_from     text,
     diverged          boolean,
     versions          jsonb,
+    -- Set instead of `patches` if the sink's payload is `state`.
+    op                text,
+    before            jsonb,
+    after             jsonb,
     -- The sequence comes first, so that new rows go to the end of the index.
     PRIMARY KEY (sequence, event_id)
 );
@@ -25,6 +29,7 @@ CREATE TABLE IF NOT EXISTS {schema}.documents (
     sequence         bigint      NOT NULL,
     event_id         text        NOT NULL,
     -- The newest event that the content contains: above `sequence` while the sink is behind.
+    -- It is -1 in a row that another gateway wrote.
     content_sequence bigint      NOT NULL,
     modified_at      timestamptz NOT NULL,
     deleted          boolean     NOT NULL,

@@ -1,0 +1,195 @@
+//! What the sink remembers of the tables, in order to notice that they have lost something.
+//!
+//! A rollback of the whole database lowers the numbers in `positions`. The loss of one table doesn't, so the
+//! checkpoint also names a few rows that the sink has seen there, called witnesses.
+
+use peat_gateway_state::record::CHECKPOINT_BYTES_MAX;
+use serde::{Deserialize, Serialize};
+
+use super::sql::{Sql, column};
+use crate::sinks::Failure;
+
+/// A repair of a document that the gateway doesn't have resets the row's sequences, which isn't a loss.
+const PROBE: &str = "
+    SELECT (SELECT CASE WHEN content_sequence = 0 AND deleted THEN 9223372036854775807 ELSE sequence END
+            FROM {schema}.documents WHERE (org_id, app_id, document_id) = ($1, $2, $3) LIMIT 1),
+           (SELECT CASE WHEN content_sequence = 0 AND deleted THEN 9223372036854775807 ELSE sequence END
+            FROM {schema}.documents WHERE (org_id, app_id, document_id) = ($1, $4, $5) LIMIT 1),
+           EXISTS (SELECT FROM {schema}.events WHERE sequence = $6::bigint AND event_id = $7),
+           $8::regclass::oid::bigint";
+
+const AT_POSITION: &str = "
+    SELECT app_id::text, document_id::text, e.event_id::text, (extract(epoch FROM observed_at) * 1000)::bigint,
+           $3::regclass::oid::bigint
+    FROM {schema}.events e JOIN {schema}.documents d USING (org_id, app_id, document_id)
+    WHERE org_id = $1 AND e.sequence = $2::bigint AND d.sequence >= e.sequence AND d.content_sequence >= e.sequence
+    LIMIT 1";
+
+const ANY_DOCUMENT: &str = "
+    SELECT app_id::text, document_id::text FROM {schema}.documents
+    WHERE org_id = $1 AND content_sequence > 0 AND sequence > 0 LIMIT 1";
+
+/// The limit bounds the cost in a table that is full of other formations' events.
+const OLDER_EVENTS: &str = "
+    SELECT EXISTS (
+        SELECT FROM (
+            SELECT org_id, app_id, observed_at FROM {schema}.events
+            WHERE sequence > 0 AND sequence < $3::bigint ORDER BY sequence DESC LIMIT 100000) older
+        WHERE org_id = $1 AND app_id = $2 AND observed_at <= to_timestamp($4::float8 / 1000))";
+
+/// The state of the tables after the sink's latest transaction. See [`super::positions`] for the numbers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Checkpoint {
+    pub(super) schema: String,
+    pub(super) lineage: i64,
+    /// The latest takeover that the sink has responded to.
+    pub(super) takeover: i64,
+    pub(super) generation: i64,
+    pub(super) writer: String,
+    pub(super) position: i64,
+    pub(super) late: i64,
+    pub(super) witnesses: Witnesses,
+}
+
+/// Rows whose absence proves a loss.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Witnesses {
+    /// The row of `documents` that was written last, which any older copy of the table lacks.
+    pub(super) newest: Option<DocumentWitness>,
+    /// An old row of `documents`. A `DELETE` that runs during delivery misses the newest rows.
+    pub(super) anchor: Option<DocumentWitness>,
+    /// The row of `events` that was written last.
+    pub(super) event: Option<EventWitness>,
+}
+
+/// A row of `documents` and a sequence that it has reached.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct DocumentWitness {
+    pub(super) app: String,
+    /// The key as it is stored.
+    pub(super) key: String,
+    pub(super) sequence: i64,
+}
+
+/// A row of `events`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct EventWitness {
+    pub(super) app: String,
+    pub(super) sequence: i64,
+    pub(super) id: String,
+    pub(super) observed_ms: i64,
+    /// The table's OID, which changes if the table is recreated or restored from a dump.
+    pub(super) table: i64,
+    /// Whether the row was deleted together with all older ones, which users may do.
+    pub(super) is_pruned: bool,
+}
+
+/// What the tables hold in place of the witnesses.
+pub(super) struct Probe {
+    /// The sequence of the row that [`Witnesses::newest`] names.
+    pub(super) newest: Option<i64>,
+    anchor: Option<i64>,
+    pub(super) has_event: bool,
+    /// The OID of `events`.
+    pub(super) table: i64,
+}
+
+impl Checkpoint {
+    /// Whether the sink has written nothing that could be lost.
+    pub(super) fn is_empty(&self) -> bool {
+        self.position == 0 && self.late == 0
+    }
+
+    /// Returns the checkpoint from which a repair of everything starts.
+    pub(super) fn emptied(&self) -> Self {
+        let Self { schema, lineage, takeover, .. } = self.clone();
+        Self { schema, lineage, takeover, ..Self::default() }
+    }
+
+    /// Serializes the checkpoint, without the witnesses whose keys don't fit.
+    pub(super) fn encode(mut self) -> Option<String> {
+        loop {
+            let text = serde_json::to_string(&self).ok()?;
+            if text.len() <= CHECKPOINT_BYTES_MAX {
+                return Some(text);
+            }
+            self.witnesses.anchor.take().or_else(|| self.witnesses.newest.take())?;
+        }
+    }
+}
+
+impl Witnesses {
+    /// Returns witnesses for a position, or `None` unless both tables have the event at that position.
+    pub(super) async fn at(sql: &Sql, org: &str, sequence: i64) -> Result<Option<Self>, Failure> {
+        let (position, table) = (sequence.to_string(), format!("{}.events", sql.quoted));
+        let rows = sql.query("check the tables", AT_POSITION, &[org, &position, &table]).await?;
+        let Some(row) = rows.first().filter(|_| sequence > 0) else { return Ok(None) };
+        let document = DocumentWitness { app: column(row, 0)?, key: column(row, 1)?, sequence };
+        let event = EventWitness {
+            app: column(row, 0)?,
+            sequence,
+            id: column(row, 2)?,
+            observed_ms: column(row, 3)?,
+            table: column(row, 4)?,
+            is_pruned: false,
+        };
+        Ok(Some(Self {
+            newest: Some(document.clone()),
+            anchor: Some(document),
+            event: Some(event),
+        }))
+    }
+
+    /// Returns witnesses for tables whose latest event is unknown.
+    pub(super) async fn any(sql: &Sql, org: &str) -> Result<Self, Failure> {
+        let rows = sql.query("check the tables", ANY_DOCUMENT, &[org]).await?;
+        let Some(row) = rows.first() else { return Ok(Self::default()) };
+        let anchor = DocumentWitness { app: column(row, 0)?, key: column(row, 1)?, sequence: 1 };
+        Ok(Self { anchor: Some(anchor), ..Self::default() })
+    }
+
+    /// Looks the witnesses up.
+    pub(super) async fn probe(&self, sql: &Sql, org: &str) -> Result<Probe, Failure> {
+        let newest = self.newest.clone().unwrap_or_default();
+        let anchor = self.anchor.clone().unwrap_or_default();
+        let event = self.event.clone().unwrap_or_default();
+        let (sequence, table) = (event.sequence.to_string(), format!("{}.events", sql.quoted));
+        let parameters =
+            [org, &newest.app, &newest.key, &anchor.app, &anchor.key, &sequence, &event.id, &table];
+        let row = sql.query_one("check the tables", PROBE, &parameters).await?;
+        Ok(Probe {
+            newest: column(&row, 0)?,
+            anchor: column(&row, 1)?,
+            has_event: column(&row, 2)?,
+            table: column(&row, 3)?,
+        })
+    }
+
+    /// Returns the table that has lost rows, if any. Records the changes that aren't losses.
+    pub(super) async fn incomplete_table(
+        &mut self,
+        sql: &Sql,
+        org: &str,
+    ) -> Result<Option<&'static str>, Failure> {
+        let probe = self.probe(sql, org).await?;
+        for (witness, found) in [(&self.newest, probe.newest), (&self.anchor, probe.anchor)] {
+            if witness.as_ref().is_some_and(|witness| found < Some(witness.sequence)) {
+                return Ok(Some("documents"));
+            }
+        }
+        let Some(event) = &mut self.event else { return Ok(None) };
+        if !probe.has_event && event.table != probe.table {
+            return Ok(Some("events"));
+        }
+        if !probe.has_event && !event.is_pruned {
+            let (sequence, time) = (event.sequence.to_string(), event.observed_ms.to_string());
+            let parameters = [org, &event.app, &sequence, &time];
+            let row = sql.query_one("check the tables", OLDER_EVENTS, &parameters).await?;
+            if column(&row, 0)? {
+                return Ok(Some("events"));
+            }
+        }
+        (event.table, event.is_pruned) = (probe.table, !probe.has_event);
+        Ok(None)
+    }
+}

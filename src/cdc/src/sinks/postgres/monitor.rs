@@ -1,0 +1,320 @@
+//! Compares the tables with the sink's checkpoint, before every write and periodically, and decides how to repair them.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use peat_gateway_state::command::RepairFrom;
+
+use super::checkpoint::{Checkpoint, DocumentWitness, EventWitness, Witnesses};
+use super::documents::Event;
+use super::positions::{self, Key};
+use super::sql::Sql;
+use super::takeover::{self, Claim, Past};
+use crate::sinks::{Failure, Loss, OpenContext};
+
+/// After counting another gateway's rows, the sink waits this many times as long before it counts again.
+const RECOUNT_DELAY_FACTOR: u32 = 20;
+
+const LOCK_DOCUMENT: &str = "
+    SELECT FROM {schema}.documents WHERE (org_id, app_id, document_id) = ($1, $2, $3) FOR KEY SHARE";
+
+/// Watches the tables for one sink in one round.
+pub(super) struct Monitor {
+    org: String,
+    writer: String,
+    state: Mutex<State>,
+}
+
+struct State {
+    checkpoint: Checkpoint,
+    past: Past,
+    /// A loss is reported until the destination is reopened.
+    loss: Option<Failure>,
+    /// The number of another gateway's rows, and when to count them again.
+    foreign_rows: Option<(i64, Instant)>,
+}
+
+/// The findings for tables that have everything that the sink has written.
+pub(super) struct Intact {
+    checkpoint: Checkpoint,
+    /// The position in this round. The checkpoint describes an earlier round until the first write.
+    position: i64,
+    late: i64,
+    has_foreign_rows: bool,
+}
+
+enum Verdict {
+    Intact(Intact),
+    /// The tables don't record this lineage.
+    Unclaimed,
+    /// Rows are missing although `positions` is current, so other sinks may not notice.
+    Incomplete(&'static str),
+    /// The reason, where to resume, and what the tables still have.
+    Lost(String, RepairFrom, Checkpoint),
+}
+
+/// What a transaction has changed.
+#[derive(Clone, Copy)]
+pub(super) struct Written {
+    pub(super) events: u64,
+    pub(super) documents: u64,
+}
+
+impl Monitor {
+    /// Returns `None` for a destination that can't be repaired.
+    pub(super) fn new(context: &OpenContext<'_>, schema: &str) -> Option<Self> {
+        let lineage = positions::lineage_token(context.lineage.as_ref()?);
+        let committed = (context.checkpoint.as_ref())
+            .and_then(|text| serde_json::from_str::<Checkpoint>(text).ok())
+            .filter(|checkpoint| checkpoint.schema == schema);
+        let empty = Checkpoint { schema: schema.to_owned(), lineage, ..Checkpoint::default() };
+        let (checkpoint, past) = match committed {
+            Some(checkpoint) if checkpoint.lineage == lineage => (checkpoint, Past::SameLineage),
+            Some(checkpoint) if !checkpoint.is_empty() => (empty, Past::OtherLineage),
+            _ => (empty, Past::Unknown),
+        };
+        let state = Mutex::new(State { checkpoint, past, loss: None, foreign_rows: None });
+        Some(Self { org: context.org.to_string(), writer: context.writer.clone(), state })
+    }
+
+    /// Returns the checkpoint to commit, once the sink has seen the tables.
+    pub(super) fn checkpoint(&self) -> Option<String> {
+        let state = self.state();
+        (state.past == Past::SameLineage).then(|| state.checkpoint.clone())?.encode()
+    }
+
+    /// Fails if a loss was found earlier, or if the sink has written to a table that is now missing. The loss is
+    /// therefore recorded before the table is recreated.
+    pub(super) fn admit(&self, missing_table: Option<&str>) -> Result<(), Failure> {
+        let (loss, checkpoint) = {
+            let state = self.state();
+            (state.loss.clone(), state.checkpoint.clone())
+        };
+        match (loss, missing_table) {
+            (Some(loss), _) => Err(loss),
+            (None, Some(table)) if !checkpoint.is_empty() => {
+                let reason = format!("the table {}.{table} no longer exists", checkpoint.schema);
+                Err(self.lose(reason, RepairFrom::Origin, checkpoint.emptied()))
+            }
+            (None, _) => Ok(()),
+        }
+    }
+
+    /// Begins a transaction that excludes the organization's other writers, and fails unless the tables are intact.
+    pub(super) async fn begin(&self, sql: &Sql, events: &[Event<'_>]) -> Result<Intact, Failure> {
+        let org = self.org.as_str();
+        let Checkpoint { lineage, witnesses, .. } = self.state().checkpoint.clone();
+        // If a concurrent `DELETE` removed the anchor after the comparison, this batch would put it back.
+        let anchor = witnesses.anchor.filter(|anchor| {
+            events.iter().any(|event| event.names() == (anchor.app.as_str(), anchor.key.as_str()))
+        });
+        loop {
+            sql.begin().await?;
+            positions::lock(sql, &[Key::Generation(org)]).await?;
+            if let Some(DocumentWitness { app, key, .. }) = &anchor {
+                sql.execute("lock a document", LOCK_DOCUMENT, &[org, app, key]).await?;
+            }
+            match self.compare(sql).await? {
+                Verdict::Intact(intact) => return Ok(intact),
+                Verdict::Unclaimed => {
+                    sql.commit().await?;
+                    let past = self.state().past;
+                    Claim { org, writer: &self.writer, lineage, past }.establish(sql).await?;
+                }
+                Verdict::Incomplete(table) => {
+                    let generation = (Key::Generation(org), positions::random_token());
+                    positions::write(sql, &[generation]).await?;
+                    sql.commit().await?;
+                    let reason = format!(
+                        "the table {}.{table} has lost rows that the sink wrote",
+                        sql.schema
+                    );
+                    let emptied = self.state().checkpoint.emptied();
+                    return Err(self.lose(reason, RepairFrom::Origin, emptied));
+                }
+                Verdict::Lost(reason, from, kept) => return Err(self.lose(reason, from, kept)),
+            }
+        }
+    }
+
+    /// Advances the position in the transaction that wrote `events`. Returns the checkpoint to [`Monitor::accept`] once
+    /// the transaction has committed.
+    pub(super) async fn advance(
+        &self,
+        sql: &Sql,
+        intact: Intact,
+        events: &[Event<'_>],
+        written: Written,
+    ) -> Result<Checkpoint, Failure> {
+        let Intact { mut checkpoint, position, late, .. } = intact;
+        let Some(last) = events.iter().max_by_key(|event| event.sequence()) else {
+            return Ok(checkpoint);
+        };
+        let is_late = written.events + written.documents > 0
+            && events.iter().any(|event| event.delivery.is_letter || event.sequence() <= position);
+        let in_order = events.iter().filter(|event| !event.delivery.is_letter);
+        let position = in_order.map(Event::sequence).fold(position, i64::max);
+        let late = late + i64::from(is_late);
+        let mut values = vec![(Key::Position(&self.writer), position)];
+        values.extend(is_late.then_some((Key::Late(&self.writer), late)));
+        positions::write(sql, &values).await?;
+        // A dead letter that changed nothing must not replace the record of an earlier round.
+        if position > 0 || late > 0 {
+            checkpoint = Checkpoint { writer: self.writer.clone(), position, late, ..checkpoint };
+        }
+        self.renew_witnesses(sql, &mut checkpoint.witnesses, last, written).await?;
+        Ok(checkpoint)
+    }
+
+    /// Replaces the checkpoint.
+    pub(super) fn accept(&self, checkpoint: Checkpoint) {
+        let mut state = self.state();
+        (state.checkpoint, state.past) = (checkpoint, Past::SameLineage);
+    }
+
+    /// Fails unless the tables are intact, and returns warnings.
+    pub(super) async fn check(&self, sql: &Sql) -> Result<Vec<String>, Failure> {
+        // Taking the lock writes to the server's log, so an idle sink takes it only to confirm a finding.
+        sql.begin().await?;
+        let intact = if let Verdict::Intact(intact) = self.compare(sql).await? {
+            intact
+        } else {
+            sql.commit().await?;
+            self.begin(sql, &[]).await?
+        };
+        sql.commit().await?;
+        self.accept(intact.checkpoint);
+        let count = if intact.has_foreign_rows { self.foreign_rows(sql).await? } else { 0 };
+        let warning = format!(
+            "{}.documents has rows from an earlier cluster or organization that this gateway hasn't overwritten: {count}. \
+             If they remain after the sink has caught up, `sink verify --repair` marks them as deleted",
+            sql.schema
+        );
+        Ok(Vec::from_iter((count > 0).then_some(warning)))
+    }
+
+    async fn compare(&self, sql: &Sql) -> Result<Verdict, Failure> {
+        let (org, schema) = (self.org.as_str(), &sql.schema);
+        let (mut known, past) = {
+            let state = self.state();
+            (state.checkpoint.clone(), state.past)
+        };
+        let keys = [
+            Key::Lineage(org),
+            Key::Retired(org, known.lineage),
+            Key::Takeover(org),
+            Key::Generation(org),
+            Key::Position(&self.writer),
+            Key::Late(&self.writer),
+            Key::Position(&known.writer),
+            Key::Late(&known.writer),
+        ];
+        let [owner, retired, takeover, generation, position, late, kept_position, kept_late] =
+            positions::read(sql, keys).await?;
+        if owner != known.lineage || retired != 0 {
+            return Ok(Verdict::Unclaimed);
+        }
+        if past == Past::OtherLineage || (takeover != 0 && takeover != known.takeover) {
+            let reason = format!(
+                "the rows in schema {schema} were written by an earlier cluster or organization, or before a restore"
+            );
+            let kept = Checkpoint { takeover, ..known.emptied() };
+            return Ok(Verdict::Lost(reason, RepairFrom::Snapshot, kept));
+        }
+        if known.is_empty() {
+            known = Checkpoint { generation, writer: self.writer.clone(), position, late, ..known };
+            if !known.is_empty() {
+                known.witnesses = match Witnesses::at(sql, org, position).await? {
+                    Some(witnesses) => witnesses,
+                    None => Witnesses::any(sql, org).await?,
+                };
+            }
+        } else if kept_position < known.position || kept_late < known.late {
+            let is_only_tail = kept_late >= known.late && generation == known.generation;
+            return self.rolled_back(sql, known, kept_position, is_only_tail).await;
+        } else if generation != known.generation {
+            let reason = format!("a table in schema {schema} was recreated or has lost rows");
+            return Ok(Verdict::Lost(reason, RepairFrom::Origin, known.emptied()));
+        } else if let Some(table) = known.witnesses.incomplete_table(sql, org).await? {
+            return Ok(Verdict::Incomplete(table));
+        }
+        let has_foreign_rows = takeover != 0;
+        Ok(Verdict::Intact(Intact { checkpoint: known, position, late, has_foreign_rows }))
+    }
+
+    /// Resuming at the stored position is enough if nothing below it was written later (`is_only_tail`), and the other
+    /// two tables are at least as recent as that position.
+    async fn rolled_back(
+        &self,
+        sql: &Sql,
+        known: Checkpoint,
+        position: i64,
+        is_only_tail: bool,
+    ) -> Result<Verdict, Failure> {
+        let lost = if position < known.position {
+            format!("its position is {position}, but the sink had written up to {}", known.position)
+        } else {
+            "it lacks events that were delivered out of order".to_owned()
+        };
+        let reason = format!("schema {} was rolled back: {lost}", sql.schema);
+        Ok(match Witnesses::at(sql, &self.org, position).await?.filter(|_| is_only_tail) {
+            Some(witnesses) => {
+                let from = RepairFrom::After(position.cast_unsigned());
+                Verdict::Lost(reason, from, Checkpoint { position, witnesses, ..known })
+            }
+            None => Verdict::Lost(reason, RepairFrom::Origin, known.emptied()),
+        })
+    }
+
+    /// Makes the rows of a batch's last event the witnesses. They are looked up, because a trigger may discard them.
+    async fn renew_witnesses(
+        &self,
+        sql: &Sql,
+        witnesses: &mut Witnesses,
+        last: &Event<'_>,
+        written: Written,
+    ) -> Result<(), Failure> {
+        let (app, sequence) = (last.delivery.app.to_string(), last.sequence());
+        let document = DocumentWitness { app: app.clone(), key: last.key.clone(), sequence };
+        let event = EventWitness {
+            app,
+            sequence,
+            id: last.delivery.event_id.to_string(),
+            observed_ms: last.delivery.observed_at.cast_signed(),
+            ..EventWitness::default()
+        };
+        let candidates =
+            Witnesses { newest: Some(document.clone()), anchor: None, event: Some(event.clone()) };
+        let probe = candidates.probe(sql, &self.org).await?;
+        let is_newer = witnesses.event.as_ref().is_none_or(|old| old.sequence < sequence);
+        if probe.has_event && (is_newer || written.events > 0) {
+            witnesses.event = Some(EventWitness { table: probe.table, ..event });
+        }
+        let is_newer = witnesses.newest.as_ref().is_none_or(|old| old.sequence < sequence);
+        if probe.newest >= Some(sequence) && (is_newer || written.documents > 0) {
+            witnesses.anchor.get_or_insert_with(|| document.clone());
+            witnesses.newest = Some(document);
+        }
+        Ok(())
+    }
+
+    async fn foreign_rows(&self, sql: &Sql) -> Result<i64, Failure> {
+        let (counted, started) = (self.state().foreign_rows, Instant::now());
+        if let Some((count, _)) = counted.filter(|(_, next)| started < *next) {
+            return Ok(count);
+        }
+        let count = takeover::remaining_rows(sql, &self.org).await?;
+        self.state().foreign_rows =
+            Some((count, started + started.elapsed() * RECOUNT_DELAY_FACTOR));
+        Ok(count)
+    }
+
+    fn lose(&self, reason: String, from: RepairFrom, kept: Checkpoint) -> Failure {
+        let failure = Failure::lost(reason, Loss { from, checkpoint: kept.encode() });
+        self.state().loss.insert(failure).clone()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

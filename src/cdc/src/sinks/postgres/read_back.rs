@@ -1,0 +1,53 @@
+//! Reads the table `documents` for `sink verify`.
+
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use tokio::sync::mpsc;
+
+use super::sql::{Sql, column};
+use super::text::Charset;
+use crate::sinks::{Failure, Stored, StoredContent};
+
+/// Returns the next 1,000 rows, or fewer once they take 1 MiB in storage. A row that is deleted but has content is
+/// wrong whatever the gateway has, so it is returned in a form that equals neither.
+const PAGE: &str = "
+    SELECT app_id::text, document_id::text,
+           CASE WHEN NOT deleted THEN coalesce(content::text, 'null')
+                WHEN content IS NOT NULL THEN jsonb_build_object('deleted', true, 'content', content)::text END
+    FROM (
+        SELECT app_id, document_id, deleted, content, sum(pg_column_size(content)) OVER (
+            ORDER BY app_id, document_id ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS bytes_before
+        FROM (
+            SELECT app_id, document_id, deleted, content FROM {schema}.documents
+            WHERE org_id = $1 AND (org_id, app_id, document_id) > ($1, $2, $3)
+            ORDER BY org_id, app_id, document_id LIMIT 1000) next_rows) page
+    WHERE coalesce(bytes_before, 0) < 1048576
+    ORDER BY page.app_id, page.document_id";
+
+/// Sends every row of an organization to `found`, including those of formations that no longer exist. No transaction
+/// stays open while the receiver is busy.
+pub(super) async fn send_all(
+    sql: &Sql,
+    org: &OrgId,
+    charset: &Charset,
+    found: mpsc::Sender<Stored>,
+) -> Result<(), Failure> {
+    let (mut app, mut key) = (String::new(), String::new());
+    loop {
+        let page = sql.query("read documents", PAGE, &[org.as_str(), &app, &key]).await?;
+        if page.is_empty() {
+            return Ok(());
+        }
+        for row in page {
+            (app, key) = (column(&row, 0)?, column(&row, 1)?);
+            let content: Option<String> = column(&row, 2)?;
+            let stored = Stored {
+                app: AppId::from_trusted(app.as_str()),
+                document: DocumentKey::from_trusted(charset.original_key(&key).as_str()),
+                content: content.map_or(StoredContent::Deleted, StoredContent::Document),
+            };
+            if found.send(stored).await.is_err() {
+                return Ok(());
+            }
+        }
+    }
+}
