@@ -9,8 +9,9 @@ use utoipa::ToSchema;
 pub struct RedisSink {
     /// The stream's key.
     pub stream: String,
-    /// `redis://[user@]host[:port][/database]`, or `rediss://` for TLS. For a cluster, a comma-separated list
-    /// of any of its nodes. A password in the URL is moved to the credentials.
+    /// `redis://[[user:]password@]host[:port][/database]`, or `rediss://` for TLS. For a cluster, a comma-separated
+    /// list of any of its nodes. For Sentinel, `redis+sentinel://host:26379,host:26379/name[/database]`. A password in
+    /// the URL is moved to the credentials.
     pub url: String,
     /// Whether the servers are a Redis Cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

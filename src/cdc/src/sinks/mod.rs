@@ -18,6 +18,7 @@ mod cloudevents;
 mod credential_check;
 pub mod credentials;
 mod destination;
+mod event_log;
 pub(crate) mod file;
 mod kafka;
 mod kind;

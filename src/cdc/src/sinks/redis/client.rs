@@ -1,106 +1,89 @@
-//! Runs the script that appends a batch, on a single server or a cluster.
+//! Appends batches to the stream, checks it for losses, and reads it back.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use redis::aio::MultiplexedConnection;
-use redis::cluster::ClusterClient;
-use redis::cluster_async::ClusterConnection;
-use redis::{
-    AsyncConnectionConfig, Client, ClientTlsConfig, Cmd, ConnectionInfo, FromRedisValue,
-    IntoConnectionInfo, RedisError, RedisResult, TlsCertificates,
-};
-use reqwest::Url;
+use peat_gateway_state::ids::{AppId, OrgId};
+use redis::{Cmd, FromRedisValue};
+use tokio::sync::mpsc;
 
-use super::{RedisSink, config};
-use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::destination::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
+use super::checkpoint::Checkpoint;
+use super::connection::{Connection, Connector};
+use super::{RedisSink, errors};
+use crate::sinks::event_log::{self, fingerprint};
 use crate::sinks::session::{Server, with_timeout};
-use crate::sinks::tls::Tls;
 use crate::sinks::{
-    Delivery, Destination, Failure, FailureClass, Invalid, Open, OpenContext, Receipt, server_url,
+    Delivery, Destination, Failure, FailureClass, Invalid, Open, OpenContext, Receipt, Stored,
 };
 
 /// Sent with every batch; the server compiles it once.
 const SCRIPT: &str = include_str!("append.lua");
 /// The lowest possible value of `proto-max-bulk-len`. For larger events, the server's actual limit is queried.
 const BULK_BYTES_MIN: usize = 1 << 20;
-/// Maximum number of cluster redirections that the client follows before the attempt fails.
-const REDIRECTIONS_MAX: u32 = 3;
+/// Number of entries per request when reading the stream back.
+const PAGE_ENTRIES: usize = 128;
 
 struct Stream {
     settings: RedisSink,
+    connector: Connector,
+    org: OrgId,
+    /// Identifies the sink, its round and the history that its sequences belong to.
     writer: String,
-    servers: Servers,
+    detects_loss: bool,
+    progress: Mutex<Progress>,
 }
 
-enum Servers {
-    One(Box<Client>),
-    Cluster(Box<ClusterClient>),
+#[derive(Default)]
+struct Progress {
+    acknowledged: Option<Checkpoint>,
+    /// The loss that was found, which ends delivery until the destination is reopened.
+    loss: Option<Failure>,
+    /// Whether an event was rejected, so that later ones may overtake it.
+    has_rejected: bool,
 }
 
-enum Connection {
-    One(MultiplexedConnection),
-    Cluster(ClusterConnection),
+/// How the script recognizes that the stream already has an event.
+#[derive(Clone, Copy)]
+enum Mode {
+    /// By the position, which the event then advances.
+    Ordered,
+    /// By its ID among the recent entries.
+    Letter,
+    /// By the position or by its ID. It doesn't advance the position, which would skip the event that it overtakes.
+    Overtaking,
+    /// Never: the event must become its document's newest entry.
+    Repair,
+}
+
+impl Mode {
+    const fn code(self) -> &'static str {
+        match self {
+            Mode::Ordered => "o",
+            Mode::Letter => "l",
+            Mode::Overtaking => "v",
+            Mode::Repair => "r",
+        }
+    }
 }
 
 impl Open for RedisSink {
     fn open(&self, context: &OpenContext<'_>) -> Result<Arc<dyn Destination>, Invalid> {
-        let tls = Tls::read(context.credentials)?;
-        let certificates = tls.is_configured().then(|| TlsCertificates {
-            root_cert: tls.ca_bundle_pem().map(String::into_bytes),
-            client_tls: tls.identity_pem().map(|(chain, key)| ClientTlsConfig {
-                client_cert: chain.into_bytes(),
-                client_key: key.as_bytes().to_vec(),
-            }),
-        });
-        let nodes: RedisResult<_> =
-            config::urls(self)?.iter().map(|url| node(url, context.credentials)).collect();
-        let servers = nodes.and_then(|nodes| Servers::new(nodes, self.cluster, certificates));
-        let servers =
-            servers.map_err(|error| server_url::invalid(&format!("is invalid: {error}")))?;
-        Ok(Stream { settings: self.clone(), writer: context.writer.clone(), servers }
-            .into_destination())
-    }
-}
-
-fn node(url: &Url, credentials: &SinkCredentials) -> RedisResult<ConnectionInfo> {
-    let node = url.as_str().into_connection_info()?;
-    let mut login = node.redis_settings().clone();
-    if let Some(user) = server_url::user(url, credentials) {
-        login = login.set_username(user);
-    }
-    if let Some(password) = &credentials.password {
-        login = login.set_password(password.expose());
-    }
-    Ok(node.set_redis_settings(login).set_tcp_settings(tcp()))
-}
-
-fn tcp() -> redis::io::tcp::TcpSettings {
-    redis::io::tcp::TcpSettings::default().set_nodelay(true)
-}
-
-impl Servers {
-    fn new(
-        mut nodes: Vec<ConnectionInfo>,
-        is_cluster: bool,
-        certificates: Option<TlsCertificates>,
-    ) -> RedisResult<Self> {
-        if is_cluster {
-            let builder = ClusterClient::builder(nodes)
-                .connection_timeout(CONNECT_TIMEOUT)
-                .response_timeout(RESPONSE_TIMEOUT)
-                .tcp_settings(tcp())
-                .retries(REDIRECTIONS_MAX);
-            let builder = certificates
-                .into_iter()
-                .fold(builder, |builder, certificates| builder.certs(certificates));
-            return Ok(Self::Cluster(Box::new(builder.build()?)));
-        }
-        let node = nodes.swap_remove(0);
-        Ok(Self::One(Box::new(match certificates {
-            Some(certificates) => Client::build_with_tls(node, certificates)?,
-            None => Client::open(node)?,
-        })))
+        // A restored cluster reuses the sink's ID, its round and its sequences, but for other events.
+        let writer = context.lineage.as_ref().map_or_else(
+            || context.writer.clone(),
+            |lineage| format!("{}/{}", context.writer, fingerprint(lineage)),
+        );
+        let detects_loss = context.lineage.is_some();
+        let committed = context.checkpoint.as_ref().filter(|_| detects_loss);
+        let acknowledged = committed.and_then(|text| Checkpoint::decode(text, &self.stream));
+        let stream = Stream {
+            settings: self.clone(),
+            connector: Connector::new(self, context.credentials)?,
+            org: context.org.clone(),
+            writer,
+            detects_loss,
+            progress: Mutex::new(Progress { acknowledged, ..Progress::default() }),
+        };
+        Ok(stream.into_destination())
     }
 }
 
@@ -111,19 +94,8 @@ impl Server for Stream {
     type Connection = Connection;
 
     async fn connect(&self) -> Result<Connection, Failure> {
-        let limits = AsyncConnectionConfig::new()
-            .set_connection_timeout(Some(CONNECT_TIMEOUT))
-            .set_response_timeout(None);
-        let connected = match &self.servers {
-            Servers::One(client) => client
-                .get_multiplexed_async_connection_with_config(&limits)
-                .await
-                .map(Connection::One),
-            Servers::Cluster(client) => {
-                client.get_async_connection().await.map(Connection::Cluster)
-            }
-        };
-        connected.map_err(|error| failure(&format!("connect to {}", self.settings.url), &error))
+        self.known_loss()?;
+        self.connector.connect(&self.settings).await
     }
 
     async fn write(
@@ -131,44 +103,157 @@ impl Server for Stream {
         connection: &mut Connection,
         batch: &[Delivery],
     ) -> Result<Receipt, Failure> {
-        let RedisSink { stream, maxlen, .. } = &self.settings;
-        let mut command = redis::cmd("EVAL");
-        command.arg(SCRIPT).arg(1).arg(stream).arg(&self.writer).arg(maxlen.unwrap_or(0));
-        for event in batch {
-            if event.body.len() > BULK_BYTES_MIN {
-                connection.check_size(event.body.len()).await?;
-            }
-            command
-                .arg(event.sequence)
-                .arg(event.event_id.to_string())
-                .arg(event.is_letter)
-                .arg(&event.body[..]);
+        let largest = batch.iter().map(|event| event.body.len()).max().unwrap_or(0);
+        if largest > BULK_BYTES_MIN {
+            self.check_size(connection, largest).await?;
         }
-        let (duplicates, id): (u64, String) = connection.query(&command).await?;
-        Ok(Receipt::new(duplicates, format!("entry {id} of {stream}")))
+        self.append(connection, batch).await
+    }
+
+    fn checkpoint(&self) -> Option<String> {
+        self.progress().acknowledged.as_ref().map(Checkpoint::encode)
+    }
+
+    async fn check(&self, connection: &mut Connection) -> Result<Vec<String>, Failure> {
+        self.append(connection, &[]).await?;
+        Ok(connection.watcher.iter().filter_map(|watcher| watcher.warning()).collect())
+    }
+
+    /// Sends every event, oldest first. The sink's user may be permitted to read only backward, so a first pass finds
+    /// where the pages begin and end.
+    async fn read_back(
+        &self,
+        connection: &mut Connection,
+        formations: &[AppId],
+        found: mpsc::Sender<Stored>,
+    ) -> Result<(), Failure> {
+        let (mut pages, mut end) = (Vec::new(), Some("+".to_owned()));
+        while let Some(newest) = end.take() {
+            let mut page = self.page(connection, &newest, "-").await?;
+            if page.len() > PAGE_ENTRIES {
+                end = page.pop().map(|(id, _)| id);
+            }
+            pages.extend(page.first().zip(page.last()).map(|(a, b)| (a.0.clone(), b.0.clone())));
+        }
+        for (newest, oldest) in pages.into_iter().rev() {
+            for (_, fields) in self.page(connection, &newest, &oldest).await?.into_iter().rev() {
+                let body = fields.chunks_exact(2).find(|pair| pair[0] == b"event");
+                let stored = body.and_then(|pair| {
+                    event_log::document_event(&self.org, formations, pair[1].clone().into())
+                });
+                if let Some(stored) = stored
+                    && found.send(stored).await.is_err()
+                {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
     }
 }
 
-impl Connection {
-    async fn query<T: FromRedisValue>(&mut self, command: &Cmd) -> Result<T, Failure> {
-        with_timeout(async {
-            let response = match self {
-                Self::One(connection) => command.query_async(connection).await,
-                Self::Cluster(connection) => command.query_async(connection).await,
+impl Stream {
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn known_loss(&self) -> Result<(), Failure> {
+        self.progress().loss.clone().map_or(Ok(()), Err)
+    }
+
+    /// Returns the IDs and fields of a page of entries, newest first, and of the next page's first entry.
+    async fn page(
+        &self,
+        connection: &mut Connection,
+        newest: &str,
+        oldest: &str,
+    ) -> Result<Vec<(String, Vec<Vec<u8>>)>, Failure> {
+        let mut command = redis::cmd("XREVRANGE");
+        command.arg(&self.settings.stream).arg(newest).arg(oldest);
+        self.query(connection, "read the stream", command.arg("COUNT").arg(PAGE_ENTRIES + 1)).await
+    }
+
+    /// Runs the script. With an empty batch, it only checks the stream.
+    async fn append(
+        &self,
+        connection: &mut Connection,
+        batch: &[Delivery],
+    ) -> Result<Receipt, Failure> {
+        self.known_loss()?;
+        if connection.watcher.as_ref().is_some_and(|watcher| watcher.has_failed_over()) {
+            *connection = with_timeout(Box::pin(self.connect())).await?;
+        }
+        let stream = &self.settings.stream;
+        let acknowledged = self.progress().acknowledged.clone().unwrap_or_default();
+        let command = self.command(&acknowledged, batch);
+        let attempted = if batch.is_empty() { "check the stream" } else { "append to the stream" };
+        let mut reply: (String, u64, String, String, u64, u64) =
+            self.query(connection, attempted, &command).await?;
+        if reply.0 == "trimmed" {
+            // The server measures its memory once per script, so using the freed memory takes a second run.
+            reply = self.query(connection, attempted, &command).await?;
+        }
+        let (status, duplicates, id, event_id, position, added) = reply;
+        let detail = format!("entry {id} of {stream}");
+        let entry = |writer: &str| {
+            (!id.is_empty()).then(|| Checkpoint {
+                stream: fingerprint(stream),
+                id,
+                writer: writer.to_owned(),
+                event_id,
+                position,
+                added,
+                redriven: None,
+            })
+        };
+        match status.as_str() {
+            "ok" => {
+                if let Some(newest) = entry(&self.writer).filter(|_| self.detects_loss) {
+                    self.progress().acknowledged = Some(acknowledged.advanced(newest, batch));
+                }
+                Ok(Receipt::new(duplicates, detail))
+            }
+            "trimmed" => Err(Failure::down(format!(
+                "could not {attempted}: the server is out of memory after trimming; raise its maxmemory"
+            ))),
+            _ => {
+                let loss = acknowledged.lost(stream, &status, entry(&acknowledged.writer));
+                self.progress().loss = Some(loss.clone());
+                Err(loss)
+            }
+        }
+    }
+
+    fn command(&self, acknowledged: &Checkpoint, batch: &[Delivery]) -> Cmd {
+        let RedisSink { stream, maxlen, .. } = &self.settings;
+        let Checkpoint { id, writer, event_id, added, .. } = acknowledged;
+        let mut command = redis::cmd("EVAL");
+        command.arg(SCRIPT).arg(1).arg(stream).arg(&self.writer).arg(maxlen.unwrap_or(0));
+        command.arg(id).arg(writer).arg(event_id).arg(added);
+        let has_rejected = self.progress().has_rejected;
+        for event in batch {
+            let mode = match event.is_letter {
+                true if !self.detects_loss && event_log::may_be_repair(event) => Mode::Repair,
+                true => Mode::Letter,
+                false if has_rejected => Mode::Overtaking,
+                false => Mode::Ordered,
             };
-            response.map_err(|error| failure("append to the stream", &error))
-        })
-        .await
+            command.arg(event.sequence).arg(event.event_id.to_string());
+            command.arg(mode.code()).arg(&event.body[..]);
+        }
+        command
     }
 
     /// Rejects an event that exceeds the server's limit. Otherwise, the server would close the connection,
     /// which looks like an outage.
-    async fn check_size(&mut self, bytes: usize) -> Result<(), Failure> {
-        match self
-            .query::<(String, usize)>(redis::cmd("CONFIG").arg("GET").arg("proto-max-bulk-len"))
-            .await
-        {
+    async fn check_size(&self, connection: &mut Connection, bytes: usize) -> Result<(), Failure> {
+        let mut command = redis::cmd("CONFIG");
+        command.arg("GET").arg("proto-max-bulk-len");
+        match connection.query::<(String, usize)>(&command).await? {
             Ok((setting, limit)) if bytes > limit => {
+                // Overtaking events are compared with the entries after the checkpoint, so bring it up to date.
+                self.append(connection, &[]).await?;
+                self.progress().has_rejected = true;
                 let reason = format!(
                     "the event is {bytes} bytes, but the server's limit is {limit}; raise its {setting}"
                 );
@@ -178,18 +263,42 @@ impl Connection {
             _ => Ok(()),
         }
     }
-}
 
-/// Classifies an error. Server errors (out of memory, permission denied, read-only replica) affect all events.
-fn failure(attempted: &str, error: &RedisError) -> Failure {
-    let advice = match error.code() {
-        Some("MOVED" | "ASK") => {
-            "; the server is part of a cluster: enable the sink's cluster setting"
+    /// Runs a command. If the URL leads to the wrong kind of server, the error includes the URL to use.
+    async fn query<T: FromRedisValue + Send>(
+        &self,
+        connection: &mut Connection,
+        attempted: &str,
+        command: &Cmd,
+    ) -> Result<T, Failure> {
+        let error = match connection.query(command).await? {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        let mut failure = errors::failure(attempted, &error, &self.settings);
+        if failure.reason.contains("unknown command") {
+            // The server's own message quotes the beginning of the script.
+            failure.reason = match connection.monitored_name().await {
+                Some(name) => format!(
+                    "could not {attempted}: the server is a sentinel; use the URL {}",
+                    self.connector.address.as_sentinel_url(&name)
+                ),
+                None => format!(
+                    "could not {attempted}: ERR unknown command; the server must support EVAL and streams; if it is \
+                     a sentinel, use the URL {}",
+                    self.connector.address.as_sentinel_url("NAME")
+                ),
+            };
+        } else if failure.reason.contains("READONLY") {
+            if let Some(watcher) = &connection.watcher {
+                failure.reason = format!(
+                    "could not {attempted}: READONLY: the sentinels' primary {} is a replica; waiting for a failover",
+                    watcher.primary
+                );
+            } else if let Some(primary) = connection.replicated_primary().await {
+                failure.reason += &format!("; the primary is now {primary}");
+            }
         }
-        Some("NOPERM") => {
-            "; the user needs +eval +exists +xinfo +xrevrange +xadd +xtrim on the stream"
-        }
-        _ => "",
-    };
-    Failure::down(format!("could not {attempted}: {error}{advice}"))
+        Err(failure)
+    }
 }

@@ -4,46 +4,56 @@ use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::RedisSink;
 use peat_gateway_cluster::saved_text::trim;
-use peat_gateway_state::command::DELIVERY_FROM;
-use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
-use reqwest::Url;
+use peat_gateway_state::command::{DELIVERY_FROM, REPAIR_FROM};
+use peat_gateway_state::record::{SINK_TEXT_BYTES_MAX, SinkKind};
 
+use super::address::{self, Address};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::kind::check_range;
-use crate::sinks::{Invalid, Kind, NodeSettings, server_url};
+use crate::sinks::{Invalid, Kind, NodeSettings, SinkType, server_url};
 
-/// Returns the servers; there is at least one.
-pub(super) fn urls(sink: &RedisSink) -> Result<Vec<Url>, Invalid> {
-    sink.url.split(',').map(|url| server_url::parse_with_user(url, &["redis", "rediss"])).collect()
+impl SinkType {
+    /// Prepares the settings of an update that has no password. In `redis://word@host`, the word is normally a
+    /// password. If it is the user of the `stored` settings, which clients send back, it remains the user.
+    pub fn keep_stored_user(given: SinkKind, stored: &SinkKind) -> SinkKind {
+        if let (Ok(Self::Redis(mut new)), Ok(Self::Redis(old))) =
+            (Self::read(&given), Self::read(stored))
+            && let Ok(Address { user: Some(user), .. }) = Address::parse(&old.url)
+        {
+            new.url = address::mark_user(&new.url, &user);
+            return Self::Redis(new).stored();
+        }
+        given
+    }
 }
 
 impl Kind for RedisSink {
     fn version(&self) -> u16 {
-        DELIVERY_FROM
+        match Address::parse(&self.url) {
+            Ok(address) if address.is_extended => REPAIR_FROM,
+            _ => DELIVERY_FROM,
+        }
     }
 
     fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
         self.stream = trim(&self.stream).to_owned();
-        let urls = self.url.split(',').map(|url| server_url::without_password(url, credentials));
-        self.url = urls.collect::<Vec<_>>().join(",");
+        self.url = address::without_password(trim(&self.url), credentials);
     }
 
     fn check(&self, _: &NodeSettings) -> Result<(), Invalid> {
-        server_url::check_length(&self.url)?;
-        let urls = urls(self)?;
-        if urls.len() > 1 && !self.cluster {
-            return Err(server_url::invalid("may list multiple servers only if cluster is set"));
-        }
-        for url in &urls {
-            let database = url.path().trim_start_matches('/');
-            if url.query().is_some() || !(database.is_empty() || database.parse::<u16>().is_ok()) {
+        let address = Address::parse(&self.url)?;
+        match (&address.primary_name, self.cluster) {
+            (Some(_), true) => {
+                return Err(Invalid::of("cluster", "cannot be combined with a Sentinel URL"));
+            }
+            (None, false) if address.endpoints.len() > 1 => {
                 return Err(server_url::invalid(
-                    "may contain only a database number after the host",
+                    "lists several servers; for a Redis Cluster, set cluster (--cluster); for a primary and its \
+                     replicas, list their sentinels as redis+sentinel://host:26379,host:26379/NAME, or give only \
+                     the primary",
                 ));
             }
-            if url.scheme() != urls[0].scheme() {
-                return Err(server_url::invalid("must not mix redis:// and rediss://"));
-            }
+            _ => {}
         }
         if !(1..=SINK_TEXT_BYTES_MAX).contains(&self.stream.len()) {
             return Err(Invalid::of(
@@ -55,24 +65,35 @@ impl Kind for RedisSink {
     }
 
     fn credential_fields(&self) -> &'static [&'static str] {
-        &["user", "password"]
+        match Address::parse(&self.url) {
+            // The token is the sentinels' password, if it differs from the primary's.
+            Ok(Address { primary_name: Some(_), .. }) => &["user", "password", "token"],
+            _ => &["user", "password"],
+        }
     }
 
     fn accepts_certificates(&self) -> bool {
-        urls(self).is_ok_and(|urls| urls.iter().all(|url| url.scheme() == "rediss"))
+        Address::parse(&self.url).is_ok_and(|address| address.is_tls)
     }
 
     fn check_credentials(&self, credentials: &mut SinkCredentials) -> Result<(), Invalid> {
         // Without a password, the client would silently connect as the default user.
-        let has_user = urls(self)?.iter().any(|url| server_url::user(url, credentials).is_some());
+        let has_user = Address::parse(&self.url)?.user(credentials).is_some();
         match has_user && credentials.password.is_none() {
-            true => Err(Invalid::of("password", "is required when a user is specified")),
+            true => Err(Invalid::of(
+                "password",
+                "is required when a user is specified; a nopass user accepts any password",
+            )),
             false => Ok(()),
         }
     }
 
     fn servers(&self) -> BTreeSet<String> {
-        self.url.split(',').map(server_url::origin).collect()
+        let Ok(Address { is_tls, endpoints, primary_name, .. }) = Address::parse(&self.url) else {
+            return BTreeSet::from([self.url.clone()]);
+        };
+        // The same sentinels lead to other servers under another name.
+        endpoints.iter().map(|endpoint| format!("{endpoint} {is_tls} {primary_name:?}")).collect()
     }
 
     fn request(&self) -> String {
