@@ -7,15 +7,17 @@ use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::{self, ErrorCode};
 use futures_util::future::BoxFuture;
-use tokio::sync::OnceCell;
+use peat_gateway_state::ids::AppId;
+use tokio::sync::{OnceCell, mpsc};
 
+use super::checkpoint::Tracker;
 use super::connection::{self, Connection};
 use super::target::{LANES, Target};
-use super::{NatsSink, subject};
+use super::{NatsSink, inspection, subject};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::{
     Delivery, DeliveryLimits, Destination, Failure, FailureClass, Invalid, Open, OpenContext,
-    Receipt, cloudevents,
+    Receipt, Stored, cloudevents, event_log,
 };
 
 /// A JetStream stream.
@@ -23,6 +25,7 @@ struct NatsDestination {
     target: Target,
     credentials: SinkCredentials,
     cloudevents: bool,
+    tracker: Tracker,
     /// Established by the first attempt that reaches the server. Reconnects automatically after that.
     connection: OnceCell<Connection>,
 }
@@ -40,6 +43,7 @@ impl Open for NatsSink {
         connection::options(context.credentials)?;
         let (credentials, cloudevents) = (context.credentials.clone(), self.cloudevents);
         Ok(Arc::new(NatsDestination {
+            tracker: Tracker::new(context, &subject::wildcard(&target)),
             target,
             credentials,
             cloudevents,
@@ -49,16 +53,29 @@ impl Open for NatsSink {
 }
 
 impl NatsDestination {
-    async fn publish(&self, delivery: &Delivery) -> Result<Receipt, Failure> {
+    async fn connection(&self) -> Result<&Connection, Failure> {
         // Boxed, so that the connect future doesn't add to the size of every event's future.
         let connect = || Box::pin(Connection::open(&self.target, &self.credentials));
-        let connection = self.connection.get_or_try_init(connect).await.map_err(Failure::down)?;
+        self.connection.get_or_try_init(connect).await.map_err(Failure::down)
+    }
+
+    async fn store(&self, delivery: &Delivery) -> Result<Receipt, Failure> {
+        let receipt = self.publish(delivery, self.tracker.message_id(delivery)).await?;
+        if receipt.duplicates > 0 && !self.tracker.is_active() && event_log::may_be_repair(delivery)
+        {
+            let id = format!("{}-{}", delivery.event_id, ulid::Ulid::generate());
+            return Box::pin(self.publish(delivery, id)).await;
+        }
+        Ok(receipt)
+    }
+
+    async fn publish(&self, delivery: &Delivery, id: String) -> Result<Receipt, Failure> {
+        let floor = self.tracker.floor()?;
+        let connection = self.connection().await?;
         let lost = connection.lost();
-        connection.check(&self.target).await.map_err(Failure::down)?;
+        connection.prepare(&self.target, &self.tracker).await?;
         let subject = subject::subject(&self.target, &delivery.app, &delivery.document);
-        let mut message = PublishMessage::build()
-            .payload(delivery.body.clone())
-            .message_id(delivery.event_id.to_string());
+        let mut message = PublishMessage::build().payload(delivery.body.clone()).message_id(&id);
         if self.cloudevents {
             message = message.header("ce-datacontenttype", "application/json");
             for (name, value) in cloudevents::headers(&self.target.org, delivery) {
@@ -69,6 +86,7 @@ impl NatsDestination {
         tokio::select! {
             ack = acknowledged => match ack {
                 Ok(ack) => {
+                    self.tracker.record(&floor, &ack, id)?;
                     let detail = format!("message {} in stream {}", ack.sequence, ack.stream);
                     Ok(Receipt::new(u64::from(ack.duplicate), detail))
                 }
@@ -94,16 +112,44 @@ impl Destination for NatsDestination {
         Box::pin(async move {
             let mut receipt = Receipt::default();
             for delivery in batch {
-                let newest = self.publish(delivery).await?;
+                let newest = self.store(delivery).await?;
                 receipt = Receipt::new(receipt.duplicates + newest.duplicates, newest.detail);
             }
             Ok(receipt)
         })
     }
+
+    fn checkpoint(&self) -> Option<String> {
+        self.tracker.encode()
+    }
+
+    fn check(&self) -> BoxFuture<'_, Result<Vec<String>, Failure>> {
+        Box::pin(async move {
+            self.tracker.floor()?;
+            let connection = self.connection().await?;
+            connection.require_connected(&self.target)?;
+            inspection::check(connection, &self.tracker).await?;
+            Ok(Vec::new())
+        })
+    }
+
+    fn read_back<'a>(
+        &'a self,
+        formations: &'a [AppId],
+        found: mpsc::Sender<Stored>,
+    ) -> Option<BoxFuture<'a, Result<(), Failure>>> {
+        Some(Box::pin(async move {
+            let connection = self.connection().await?;
+            for app in formations {
+                inspection::read_back(connection, &self.target, app, &found).await?;
+            }
+            Ok(())
+        }))
+    }
 }
 
 fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
-    let reason = format!("could not publish: {error}{}", connection.permission_errors());
+    let mut reason = format!("could not publish: {error}{}", connection.permission_errors());
     let response = error.source().and_then(|cause| cause.downcast_ref::<jetstream::Error>());
     let exceeds_stream_limit = response
         .is_some_and(|response| response.error_code() == ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM);
@@ -113,6 +159,7 @@ fn publish_failure(connection: &Connection, error: &PublishError) -> Failure {
         // The stream may have been deleted, so check it again before the next attempt.
         PublishErrorKind::StreamNotFound => {
             connection.invalidate_stream();
+            reason += "; if the sink's user may not create streams, create one for its subjects";
             FailureClass::Down
         }
         PublishErrorKind::BrokenPipe => FailureClass::Down,

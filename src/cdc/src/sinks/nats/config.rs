@@ -16,8 +16,19 @@ impl Kind for NatsSink {
         if self.cloudevents { DELIVERY_FROM } else { FIRST_VERSION }
     }
 
-    fn normalize(&mut self, _: &mut Option<SinkCredentials>) {
-        self.url = trim(&self.url).to_owned();
+    fn normalize(&mut self, credentials: &mut Option<SinkCredentials>) {
+        let had_user = credentials.as_ref().is_some_and(|given| given.user.is_some());
+        let urls = trim(&self.url).split(',');
+        let urls: Vec<_> = urls.map(|url| server_url::without_login(url, credentials)).collect();
+        self.url = urls.join(",");
+        // As for the NATS CLI, a login without a password is a token.
+        if let Some(given) = credentials
+            && !had_user
+            && given.password.is_none()
+            && let Some(token) = given.user.take()
+        {
+            given.token.get_or_insert(token);
+        }
     }
 
     fn check(&self, _: &NodeSettings) -> Result<(), Invalid> {

@@ -1,7 +1,7 @@
 //! The connection to a NATS server, and the setup of its stream.
 
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_nats::connection::State;
@@ -13,12 +13,13 @@ use async_nats::jetstream::stream::{Config, StorageType};
 use async_nats::{Client, ConnectOptions, Event, ServerError};
 use tokio::sync::watch;
 
-use super::subject;
+use super::checkpoint::Tracker;
 use super::target::{ACK_TIMEOUT, LANES, Target};
-use crate::sinks::Invalid;
+use super::{inspection, subject};
 use crate::sinks::credentials::SinkCredentials;
 use crate::sinks::destination::CONNECT_TIMEOUT;
 use crate::sinks::tls::Tls;
+use crate::sinks::{Failure, Invalid};
 
 /// The description of the streams that a gateway creates.
 const DESCRIPTION: &str = "Document changes of Peat meshes";
@@ -28,9 +29,11 @@ const DUPLICATE_WINDOW: Duration = Duration::from_secs(10 * 60);
 /// The prefix of the server's message about a denied operation, in lowercase.
 const DENIAL: &str = "permissions violation";
 /// Maximum number of distinct permission violations recorded per connection.
-const DENIALS_MAX: usize = 4;
-/// The subject prefix of requests that manage streams.
-const STREAM_REQUESTS: &str = "$JS.API";
+const DENIALS_MAX: usize = 16;
+/// The subject prefix of requests for a stream's configuration and state.
+pub(super) const STREAM_INFO: &str = "$JS.API.STREAM.INFO";
+/// The value of `prepared_for` that matches no connection.
+const UNPREPARED: u64 = u64::MAX;
 
 /// An open connection. The client reconnects automatically for as long as this value exists.
 pub(super) struct Connection {
@@ -42,12 +45,12 @@ pub(super) struct Connection {
     /// Permission violations reported by the server. They arrive asynchronously, and the denied request never
     /// gets a response.
     denied: watch::Receiver<Vec<String>>,
-    /// Whether the stream has passed its check since the last reset.
-    stream_checked: AtomicBool,
+    /// The value of `disconnects` when the stream last passed its checks.
+    prepared_for: AtomicU64,
 }
 
 impl Connection {
-    /// Connects to the server. The stream is verified separately, by [`Connection::check`].
+    /// Connects to the server. The stream is verified separately, by [`Connection::prepare`].
     ///
     /// # Errors
     /// Returns a human-readable reason that contains no credentials.
@@ -90,7 +93,7 @@ impl Connection {
             .max_ack_inflight(4 * LANES)
             .backpressure_on_inflight(true)
             .build(client.clone());
-        Ok(Self { client, context, disconnects, denied, stream_checked: AtomicBool::new(false) })
+        Ok(Self { client, context, disconnects, denied, prepared_for: AtomicU64::new(UNPREPARED) })
     }
 
     /// Whether the client is connected to a server.
@@ -118,35 +121,54 @@ impl Connection {
         }
     }
 
-    /// Waits until the server reports that this user isn't permitted to manage streams.
-    async fn stream_management_denied(&self) {
+    /// Runs a request whose subject begins with `subject`. Returns `None` if the user may not publish to it, and then
+    /// doesn't repeat the request on this connection.
+    pub(super) async fn if_permitted<T>(
+        &self,
+        subject: &str,
+        request: impl Future<Output = T>,
+    ) -> Option<T> {
         let mut denied = self.denied.clone();
-        let is_about_streams =
-            |denied: &Vec<String>| denied.iter().any(|message| message.contains(STREAM_REQUESTS));
-        if denied.wait_for(is_about_streams).await.is_err() {
-            // The client has stopped, which the concurrent request reports.
-            std::future::pending::<()>().await;
+        let denial = async move {
+            let is_named = |denied: &Vec<String>| denied.iter().any(|line| line.contains(subject));
+            if denied.wait_for(is_named).await.is_err() {
+                // The client has stopped, which the concurrent request reports.
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = denial => None,
+            response = request => Some(response),
         }
     }
 
-    /// Makes the next [`Connection::check`] verify the stream again.
+    /// Makes the next [`Connection::prepare`] verify the stream again.
     pub(super) fn invalidate_stream(&self) {
-        self.stream_checked.store(false, Ordering::Relaxed);
+        self.prepared_for.store(UNPREPARED, Ordering::Relaxed);
     }
 
-    /// Checks that the client is connected and that the stream captures the sink's subjects. Creates the
-    /// stream if it is missing.
+    /// Fails unless the client is connected.
+    pub(super) fn require_connected(&self, target: &Target) -> Result<(), Failure> {
+        match self.is_connected() {
+            true => Ok(()),
+            false => Err(Failure::down(format!("not connected to {}", redact_url(&target.url)))),
+        }
+    }
+
+    /// Checks, once after each reconnection, that nothing was lost and that a stream captures the sink's subjects.
+    /// Creates the stream if it is missing.
     ///
     /// # Errors
-    /// Returns a human-readable description of the problem and its fix. An existing stream is never modified.
-    pub(super) async fn check(&self, target: &Target) -> Result<(), String> {
-        if !self.is_connected() {
-            return Err(format!("not connected to {}", redact_url(&target.url)));
-        }
-        if !self.stream_checked.load(Ordering::Relaxed) {
-            // Several lanes may run this check concurrently, which is harmless.
-            Box::pin(self.find_or_create_stream(target)).await?;
-            self.stream_checked.store(true, Ordering::Relaxed);
+    /// Describes the problem and its fix. An existing stream is never modified.
+    pub(super) async fn prepare(&self, target: &Target, tracker: &Tracker) -> Result<(), Failure> {
+        self.require_connected(target)?;
+        let disconnects = *self.disconnects.borrow();
+        if self.prepared_for.load(Ordering::Relaxed) != disconnects {
+            // Several lanes may run these checks concurrently, which is harmless.
+            Box::pin(inspection::check(self, tracker)).await?;
+            Box::pin(self.find_or_create_stream(target)).await.map_err(Failure::down)?;
+            self.prepared_for.store(disconnects, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -154,13 +176,14 @@ impl Connection {
     async fn find_or_create_stream(&self, target: &Target) -> Result<(), String> {
         let name = subject::stream_name(target);
         let wanted = subject::wildcard(target);
-        let found = tokio::select! {
-            found = self.context.get_stream(&name) => found,
-            () = self.stream_management_denied() => {
-                // The operator manages the stream, and this user may only publish. Acks will show whether it exists.
-                tracing::info!(stream = name, "no permission to inspect the stream; publishing without verifying it");
-                return Ok(());
-            }
+        let Some(found) = self.if_permitted(STREAM_INFO, self.context.get_stream(&name)).await
+        else {
+            // The operator manages the stream, and this user may only publish. Acks will show whether it exists.
+            tracing::info!(
+                stream = name,
+                "no permission to inspect the stream; publishing without verifying it"
+            );
+            return Ok(());
         };
         match found {
             Ok(stream) => {

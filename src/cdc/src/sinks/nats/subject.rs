@@ -18,6 +18,11 @@ pub(super) fn wildcard(target: &Target) -> String {
     format!("{}.{}.>", token(target.org.as_str()), target.prefix)
 }
 
+/// Returns the subject wildcard for one formation's documents.
+pub(super) fn formation_wildcard(target: &Target, app: &AppId) -> String {
+    format!("{}.{}.{}.*", token(target.org.as_str()), target.prefix, token(app.as_str()))
+}
+
 /// Returns the stream's name. Dots in the prefix become dashes, because stream names can't contain dots.
 pub(super) fn stream_name(target: &Target) -> String {
     let clean = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
