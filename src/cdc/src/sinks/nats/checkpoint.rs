@@ -35,8 +35,10 @@ struct Checkpoint {
     subjects: String,
     /// The fingerprint of the sink and its round.
     round: String,
-    /// Events observed up to this time, in Unix ms, may have been published in an earlier round.
+    /// Events observed up to this time, in Unix ms, may have been published before this round's repair.
     replay_until: Option<u64>,
+    /// Whether the round ended with a loss, so that the next one is a repair and not a seek.
+    is_lost: bool,
     streams: BTreeMap<String, Mark>,
 }
 
@@ -68,8 +70,9 @@ impl Tracker {
             Some(earlier) => {
                 let until =
                     (SystemTime::now() + CLOCK_MARGIN).duration_since(SystemTime::UNIX_EPOCH);
-                let replay_until = Some(until.unwrap_or_default().as_millis() as u64);
-                Checkpoint { round, replay_until, ..earlier }
+                let until = until.unwrap_or_default().as_millis() as u64;
+                let replay_until = earlier.is_lost.then_some(until);
+                Checkpoint { round, replay_until, is_lost: false, ..earlier }
             }
             None => Checkpoint { subjects, round, ..Checkpoint::default() },
         };
@@ -91,7 +94,7 @@ impl Tracker {
 
     /// Returns an event's `Nats-Msg-Id`.
     ///
-    /// A redelivery after a repair or a seek gets an ID of its own. Otherwise, the stream would store a document's old
+    /// A redelivery for a repair gets an ID of its own. Otherwise, the stream would store a document's old
     /// events again, but drop the recent ones as duplicates, which would leave an old event as the newest.
     pub(super) fn message_id(&self, event: &Delivery) -> String {
         let Checkpoint { round, replay_until, .. } = &self.state().checkpoint;
@@ -158,6 +161,7 @@ impl Tracker {
         let emptied = Checkpoint {
             subjects: subjects.clone(),
             round: round.clone(),
+            is_lost: true,
             ..Checkpoint::default()
         };
         let reason =
