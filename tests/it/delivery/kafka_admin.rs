@@ -24,7 +24,7 @@ pub(super) enum Operation {
     Describe = 8,
 }
 
-/// Creates a topic with `name=value` settings, and waits until its partitions accept requests.
+/// Creates a topic with `name=value` settings. If it has one replica, waits until its partitions accept requests.
 pub(super) async fn create_topic(
     kafka: &Server,
     topic: &str,
@@ -37,6 +37,10 @@ pub(super) async fn create_topic(
     let shape = [&partitions.to_be_bytes()[..], &replicas.to_be_bytes(), &NONE].concat();
     let body = [&ONE[..], &string(topic), &shape, &count, &pairs, &REQUEST_TIMEOUT_MS, &[0]];
     request(kafka, (19, 2), &body.concat(), 10 + topic.len()).await;
+    if replicas > 1 {
+        // Another broker may be the leader.
+        return;
+    }
     for partition in 0..partitions {
         // ListOffsets, for the partition's end.
         let query = [&partition.to_be_bytes()[..], &(-1_i64).to_be_bytes()].concat();

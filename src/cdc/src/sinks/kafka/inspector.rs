@@ -139,7 +139,7 @@ fn leaders(topic: &MetadataTopic) -> Partitions {
 /// least the given number. Blocks.
 ///
 /// Returns the offsets in the order of the queries. An offset is `None` if there is no such record. The list is
-/// `None` if the broker doesn't support or permit the lookup.
+/// `None` if the broker doesn't support or permit the lookup, or can't perform it yet.
 pub(super) fn offsets<'t>(
     client: &Client,
     queries: impl Iterator<Item = (&'t Topic, i32, Offset)> + Clone,
@@ -153,7 +153,7 @@ pub(super) fn offsets<'t>(
     }
     let found = match client.offsets_for_times(list, RESPONSE_TIMEOUT) {
         Ok(found) => found,
-        Err(error) if is_unsupported(errors::code(&error)) => return Ok(None),
+        Err(error) if is_declined(errors::code(&error)) => return Ok(None),
         Err(error) => return Err(error),
     };
     found.elements().iter().try_for_each(|element| element.error())?;
@@ -167,7 +167,7 @@ pub(super) fn offsets<'t>(
     Ok(Some(queries.map(offset).collect()))
 }
 
-fn is_unsupported(code: Code) -> bool {
+fn is_declined(code: Code) -> bool {
     matches!(
         code,
         Code::TopicAuthorizationFailed
@@ -175,5 +175,7 @@ fn is_unsupported(code: Code) -> bool {
             | Code::UnsupportedVersion
             | Code::UnsupportedFeature
             | Code::InvalidRequest
+            // A new leader responds this way until it has enough replicas, which a write reports more clearly.
+            | Code::OffsetNotAvailable
     )
 }
