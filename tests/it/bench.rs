@@ -127,6 +127,28 @@ fn a_quick_benchmark_of_meshes_measures_every_row() {
 }
 
 #[test]
+fn a_quick_benchmark_of_payloads_compares_state_with_patches_for_both_histories() {
+    let _exclusive = exclusive();
+    let rows = quick_rows("payload");
+    let names: Vec<_> = rows.iter().map(|row| row["name"].as_str().expect("a name")).collect();
+    assert_eq!(
+        names,
+        [
+            "payload/backlog/short-history",
+            "payload/backlog/long-history",
+            "payload/live/short-history",
+            "payload/live/long-history"
+        ]
+    );
+    for row in rows {
+        for figure in ["ours", "theirs", "ratio"] {
+            assert!(row[figure].as_f64().is_some_and(|figure| figure > 0.0), "{row}");
+        }
+        assert!(row["cpu_us"]["state"].is_number() && row["cpu_us"]["patches"].is_number());
+    }
+}
+
+#[test]
 fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
     let _exclusive = exclusive();
     let rows = rows_of(crate::support::sink_servers::with_servers(), "delivery");

@@ -13,7 +13,7 @@
 //! * [`sides`]: the order in which the systems are put under load.
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`delivery`], [`enrollment`], [`mesh`]: separate suites.
+//! * [`delivery`], [`enrollment`], [`mesh`], [`payload`]: separate suites.
 //! * [`sample`], [`report`], [`table`], [`plots`]: results.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
@@ -42,6 +42,7 @@ mod keys;
 mod load;
 mod machine;
 mod mesh;
+mod payload;
 mod pipeline;
 mod plots;
 mod protocol;
@@ -150,6 +151,8 @@ enum Suite {
     Mesh,
     /// Delivery of a backlog and of live changes to each sink type; same options as `enrollment`, plus `only` and the servers
     Delivery,
+    /// The `state` payload beside `patches`, from a device to a file sink, by length of history; only the options `rounds`, `json` and `data` apply
+    Payload,
 }
 
 /// The sizes and durations derived from the arguments.

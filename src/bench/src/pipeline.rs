@@ -1,7 +1,7 @@
 //! Mesh → journal → file sink: measures changes from a mesh node's write to a synced line in the file.
 
 use std::collections::HashMap;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{BufRead, BufReader, Seek, SeekFrom};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -209,18 +209,32 @@ impl DeliveryTracker {
 /// # Errors
 /// The gateway rejects one of the requests.
 pub(super) async fn prepare(nodes: &mut Cluster, bind: SocketAddr) -> anyhow::Result<Credentials> {
+    prepare_organization(nodes, "mesh", bind, "patches").await
+}
+
+/// Like [`prepare`], for the given organization and the given payload of its sink.
+///
+/// # Errors
+/// The gateway rejects one of the requests.
+pub(super) async fn prepare_organization(
+    nodes: &mut Cluster,
+    org: &str,
+    bind: SocketAddr,
+    payload: &str,
+) -> anyhow::Result<Credentials> {
     let formation = json!({ "app_id": "field", "static_peers": [format!("unit@{bind}")] });
-    let sink = json!({ "sink_type": { "File": { "name": "bench" } } });
+    let sink = json!({ "sink_type": { "File": { "name": "bench" } }, "payload": payload });
     let quotas = json!({ "max_documents_per_formation": 1_000_000 });
     for (path, body) in [
-        ("/orgs", json!({ "org_id": "mesh", "display_name": "Mesh", "quotas": quotas })),
-        ("/orgs/mesh/formations", formation),
-        ("/orgs/mesh/sinks", sink),
+        ("/orgs".to_owned(), json!({ "org_id": org, "display_name": "Mesh", "quotas": quotas })),
+        (format!("/orgs/{org}/formations"), formation),
+        (format!("/orgs/{org}/sinks"), sink),
     ] {
-        nodes.create(path, &body.to_string()).await?;
+        nodes.create(&path, &body.to_string()).await?;
     }
     let mut connection = Connection::open(&nodes.hosts[0]).await?;
-    let status = connection.send("GET", "/orgs/mesh/formations/field/credentials", "").await?;
+    let path = format!("/orgs/{org}/formations/field/credentials");
+    let status = connection.send("GET", &path, "").await?;
     let response: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
     let Some(text) = response["credentials"].as_str().filter(|_| status == 200) else {
         bail!("reading the formation's credentials returned {status}");
@@ -230,17 +244,22 @@ pub(super) async fn prepare(nodes: &mut Cluster, bind: SocketAddr) -> anyhow::Re
 }
 
 /// Reads new, complete lines from all files under a directory.
-struct Tail {
+pub(super) struct Tail {
     root: PathBuf,
     read: HashMap<PathBuf, u64>,
 }
 
 impl Tail {
-    fn new(root: PathBuf) -> Self {
+    /// Starts at the beginning of every file.
+    pub(super) fn new(root: PathBuf) -> Self {
         Self { root, read: HashMap::new() }
     }
 
-    fn lines(&mut self) -> anyhow::Result<Vec<Vec<u8>>> {
+    /// Returns the lines that were completed since the last call.
+    ///
+    /// # Errors
+    /// A file can't be read.
+    pub(super) fn lines(&mut self) -> anyhow::Result<Vec<Vec<u8>>> {
         let mut lines = Vec::new();
         let mut open = vec![self.root.clone()];
         while let Some(next) = open.pop() {
@@ -255,13 +274,11 @@ impl Tail {
                 let from = self.read.entry(path.clone()).or_default();
                 let mut file = std::fs::File::open(&path)?;
                 file.seek(SeekFrom::Start(*from))?;
-                let mut bytes = Vec::new();
-                file.read_to_end(&mut bytes)?;
-                for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-                    if let Some(complete) = line.strip_suffix(b"\n") {
-                        *from += line.len() as u64;
-                        lines.push(complete.to_vec());
-                    }
+                // The standard library's search for a newline is optimized even if this crate isn't.
+                let (mut reader, mut line) = (BufReader::new(file), Vec::new());
+                while reader.read_until(b'\n', &mut line)? > 0 && line.pop() == Some(b'\n') {
+                    *from += line.len() as u64 + 1;
+                    lines.push(std::mem::take(&mut line));
                 }
             }
         }

@@ -31,6 +31,7 @@ pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
         Suite::Enrollment => return enrollment::run(&arguments).await,
         Suite::Delivery => return super::delivery::run(&arguments).await,
         Suite::Mesh => return mesh::run(&arguments).await,
+        Suite::Payload => return super::payload::run(&arguments).await,
     }
     let data = arguments.data_directory();
     std::fs::create_dir_all(&data)?;
