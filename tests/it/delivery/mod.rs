@@ -9,22 +9,22 @@ mod kafka_admin;
 mod kafka_connect;
 mod kafka_losses;
 mod kafka_topics;
-mod postgres_connections;
-mod postgres_repairs;
-mod postgres_tables;
 mod limits;
 mod nats_losses;
 mod outages;
+mod postgres_connections;
+mod postgres_repairs;
+mod postgres_tables;
 mod protected;
 mod redaction;
-mod schemas;
 mod redis_losses;
 mod redis_servers;
+mod schemas;
 mod servers;
-mod state;
 mod settings;
-mod webhook_auth;
+mod state;
 mod verify;
+mod webhook_auth;
 
 use std::time::Duration;
 

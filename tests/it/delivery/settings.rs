@@ -194,7 +194,8 @@ async fn rows_of_another_cluster_are_a_warning_that_degrades_health(sink_type: &
     let cluster = Cluster::start(1).await;
     let api = cluster.any();
     api.create("/orgs", &json!({ "org_id": "acme", "display_name": "Acme" })).await;
-    api.create("/orgs/acme/formations", &json!({ "app_id": "field" })).await;
+    // The rows belong to a formation that this cluster doesn't have.
+    api.create("/orgs/acme/formations", &json!({ "app_id": "depot" })).await;
     let sink = text(&api.create(SINKS, &json!({ "sink_type": sink_type })).await, "sink_id");
     wait_for("the warning in /health", TIMEOUT, || async {
         let health = api.get_json("/health").await?;
@@ -205,6 +206,23 @@ async fn rows_of_another_cluster_are_a_warning_that_degrades_health(sink_type: &
     let url = cluster.nodes[0].url();
     let shown = cli::run(&["sink", "status", &sink, "--org", "acme", "--url", &url]).stdout;
     assert!(shown.contains("WARNINGS") && shown.contains("sink verify --repair"), "{shown}");
+    wait_for("the warning in /flow", TIMEOUT, || async {
+        let flow = api.get_json("/flow").await?.to_string();
+        if flow.contains(r#""warnings":1"#) { Ok(()) } else { Err(flow) }
+    })
+    .await;
+
+    let repair = cli::run(&["sink", "verify", &sink, "--repair", "--org", "acme", "--url", &url]);
+    assert_eq!(repair.code, 0, "{}", repair.stdout);
+    wait_for("the warning to clear", TIMEOUT, || async {
+        let health = api.get_json("/health").await?;
+        if health["problems"].to_string().contains("warnings") {
+            Err(health.to_string())
+        } else {
+            Ok(())
+        }
+    })
+    .await;
 }
 
 /// Creates an API token with a role in the organization, and returns its secret.

@@ -31,6 +31,10 @@ pub struct SinkFlow {
     pub behind: u64,
     /// The number of dead letters: events that the sink rejected, and events queued after them.
     pub dead_letters: u64,
+    /// The number of warnings in the sink's status.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub warnings: u64,
 }
 
 /// A sample of an organization's event flow.

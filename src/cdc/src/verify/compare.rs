@@ -146,11 +146,6 @@ impl Pass<'_> {
 
     fn look_up(&mut self, id: DocumentId) -> Result<(), Error> {
         let org = &self.job.sink.org_id;
-        // Deleting a formation sends no tombstones, so its documents are expected to stay in the destination.
-        if query::formation(self.view, org, &id.0)?.is_none() {
-            self.verdicts.push((id, Verdict::Ignored));
-            return Ok(());
-        }
         let head = query::document(self.view, org, &id.0, &id.1)?;
         self.add(id, head.as_ref())
     }

@@ -5449,6 +5449,11 @@ export interface components {
             name?: string | null;
             /** @description Whether the sink is delivering, or why it isn't. */
             state: components["schemas"]["SinkState"];
+            /**
+             * Format: int64
+             * @description The number of warnings in the sink's status.
+             */
+            warnings: number;
         };
         /** @description Changes to a sink. Omitted fields keep their values. */
         SinkPatch: {

@@ -89,8 +89,8 @@
       .map((sink): Box => ({
         name: sinkName(sink),
         href: to`/orgs/${sink.org_id}/sinks/${sink.sink_id}`,
-        tone: sinkState(sink.state).tone,
-        state: sinkState(sink.state).label,
+        tone: sinkState(sink.state, sink.warnings).tone,
+        state: sinkState(sink.state, sink.warnings).label,
         note: `${sink.org_id} · ${sink.kind} · ${sink.dead_letters ? counted(sink.dead_letters, 'dead letter') : `lag ${amount(sink.behind)}`}`,
       })),
   );

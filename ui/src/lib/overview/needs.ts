@@ -66,11 +66,14 @@ function sinkNeeds(): Need[] {
   return flow.sinks.filter(isTroubled).map((sink, index) => {
     const status =
       index < EXPLAINED_SINKS_MAX ? read('/orgs/{org_id}/sinks/{sink_id}/status', sink).data : undefined;
-    const { tone, phrase } = sinkState(sink.state);
+    const { tone, phrase } = sinkState(sink.state, sink.warnings);
     return {
       tone,
       text: `Sink ${sinkName(sink)} (${sink.org_id}) ${phrase}`,
-      detail: [sink.dead_letters && counted(sink.dead_letters, 'dead letter'), status?.reason]
+      detail: [
+        sink.dead_letters && counted(sink.dead_letters, 'dead letter'),
+        status?.reason ?? status?.warnings.at(0),
+      ]
         .filter(Boolean)
         .join(' · '),
       since: status?.since,

@@ -15,12 +15,13 @@ const STATES: Record<string, { tone: Tone; label: string; phrase: string } | und
 };
 
 /** Returns how to display a state. An unknown state from a newer gateway is shown by its API name. */
-export function sinkState(state: string): { tone: Tone; label: string; phrase: string } {
+export function sinkState(state: string, warnings = 0): { tone: Tone; label: string; phrase: string } {
+  if (state === 'running' && warnings > 0) return { tone: 'warn', label: 'at risk', phrase: 'has a warning' };
   return STATES[state] ?? { tone: 'warn', label: state, phrase: `is ${inWords(state)}` };
 }
 
-export function isTroubled({ state }: { state: string }): boolean {
-  return ['warn', 'bad'].includes(sinkState(state).tone);
+export function isTroubled({ state, warnings }: { state: string; warnings?: number }): boolean {
+  return ['warn', 'bad'].includes(sinkState(state, warnings).tone);
 }
 
 /** Returns a sink's name, or for an unnamed sink, its kind and the last characters of its ID. */

@@ -30,7 +30,10 @@
       {const live = $derived(flow.latest[sink.org_id]?.sinks[sink.sink_id])}
       <td><a href={to`/orgs/${sink.org_id}/sinks/${sink.sink_id}`}><Name text={sinkName(sink)} /></a></td>
       <td>
-        {#if live}<State tone={sinkState(live.state).tone} text={sinkState(live.state).label} />{/if}
+        {#if live}
+          {@const { tone, label } = sinkState(live.state, live.warnings)}
+          <State {tone} text={label} />
+        {/if}
       </td>
       <td><Name text={destinationSummary(sink.sink_type)} /></td>
       <td>{live && amount(live.behind)}</td>

@@ -61,7 +61,10 @@
       <dl class="panel">
         <dt>State</dt>
         <dd>
-          {#if status}<State tone={sinkState(status.state).tone} text={sinkState(status.state).label} />{/if}
+          {#if status}
+            {@const { tone, label } = sinkState(status.state, status.warnings.length)}
+            <State {tone} text={label} />
+          {/if}
         </dd>
         <dt>Offset</dt>
         <dd>{cursor && amount(cursor.acknowledged)}</dd>
