@@ -67,8 +67,13 @@ pub(super) async fn a_person_approves_a_device_code(fixture: &Fixture) {
         .expect("a line");
     fixture.provider.approve(prompt.split_once(" and enter ").expect(&prompt).1, "ann").await;
 
-    for (person, status, words) in [("ann", 200, "access_token"), ("bob", 400, "access_denied")] {
-        let device = Device::new(person);
+    // Ann's devices get their tokens at nearly the same time, and usually in the same second.
+    for (name, person, status, words) in [
+        ("ann", "ann", 200, "access_token"),
+        ("ann-spare", "ann", 200, "access_token"),
+        ("bob", "bob", 400, "access_denied"),
+    ] {
+        let device = Device::new(name);
         let code = expect(
             post(fixture, "device-code", &device, &json!({})).await,
             200,

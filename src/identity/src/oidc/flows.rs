@@ -80,7 +80,11 @@ impl Checker {
         let form = [("grant_type", DEVICE_GRANT), ("device_code", device_code)];
         match self.post(metadata, url, &form).await? {
             Ok(tokens) => {
-                self.identify(metadata, &tokens, None, now_ms).await.map(PollResult::Done)
+                let identity = self.identify(metadata, &tokens, None, now_ms).await?;
+                // The code is the single-use credential. ID tokens without a `jti` are identical if they are issued
+                // for the same person in the same second.
+                let proof_hash = Sha256::digest(format!("{url} {device_code}")).into();
+                Ok(PollResult::Done(Identity { proof_hash, ..identity }))
             }
             Err(denial) if denial.code == "authorization_pending" => Ok(PollResult::Pending),
             Err(denial) if denial.code == "slow_down" => Ok(PollResult::SlowDown),
