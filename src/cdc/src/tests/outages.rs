@@ -92,6 +92,16 @@ async fn bad_event_is_dead_lettered_wherever_it_is_in_a_single_lane() {
 }
 
 #[tokio::test]
+async fn event_that_was_overtaken_under_an_earlier_worker_is_dead_lettered() {
+    let (journal, sink) = journal();
+    journal.append(&documents(&["bad", "a"]));
+    journal.state.lock().unwrap().cursors.get_mut(&sink.sink_id).unwrap().ahead = vec![(2, 2)];
+    let run = Run::start(&journal, &sink, failing_while_set(FailureClass::Rejected).0);
+    wait_for_dead_letters(&journal, &[(1, Refused)]).await;
+    run.stop().await;
+}
+
+#[tokio::test]
 async fn dead_letters_are_retried_without_a_redrive() {
     let (journal, sink) = journal();
     let (scripted, switch) = failing_while_set(FailureClass::Rejected);

@@ -11,6 +11,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use peat_gateway_state::record::Cursor;
 use tokio::time::Instant;
 
 /// Number of failures that must follow the evidence. One could be chance, while a deployment is half done.
@@ -55,9 +56,16 @@ pub(super) struct Evidence {
     suspects: HashMap<usize, Suspect>,
     /// Each lane's rejected batch that is still being split. Its failure was the first one for all of its events.
     batches: HashMap<usize, FirstFailure>,
+    /// The highest sequence that an earlier worker settled. Any lower event that is left was overtaken by a success.
+    settled_before: u64,
 }
 
 impl Evidence {
+    /// Starts with what the cursor of an earlier worker shows.
+    pub(super) fn resume(cursor: &Cursor) -> Self {
+        Self { settled_before: cursor.ahead.last().map_or(0, |(_, last)| *last), ..Self::default() }
+    }
+
     /// Numbers a new attempt.
     pub(super) fn start(&mut self) -> Start {
         self.now.number += 1;
@@ -122,9 +130,10 @@ impl Evidence {
     /// After a burst, there may be no later event to try. An outage looks the same only if it began during the burst's
     /// last requests, because any later event would fail without overlapping a success.
     pub(super) fn presume_bad(&mut self, wait: Duration) -> bool {
-        let successes = self.now.successes;
+        let (successes, settled_before) = (self.now.successes, self.settled_before);
         let qualifies = |suspect: &Suspect| {
-            successes > suspect.first.start.successes && suspect.first.at.elapsed() >= wait
+            let FirstFailure { start, at, through, .. } = suspect.first;
+            (successes > start.successes || through < settled_before) && at.elapsed() >= wait
         };
         if !self.suspects.values().all(qualifies) {
             return false;

@@ -162,7 +162,7 @@ impl<J: Journal> Worker<J> {
                 context.dead_letters,
             ),
             source,
-            evidence: Evidence::default(),
+            evidence: Evidence::resume(&context.cursor),
             probes: Probes::default(),
             checks: Checks::default(),
             failed_attempts: 0,
