@@ -90,6 +90,7 @@ impl Set {
             let nodes = status["nodes"].as_array().expect("nodes");
             let settled = nodes.len() == count
                 && nodes.iter().all(is_settled)
+                && status["joint"] == false
                 && status["leader"].is_string()
                 && self.kubernetes.get(RECORD)["data"]["cluster-id"] == status["cluster_id"];
             if settled { Ok(status) } else { Err(status.to_string()) }

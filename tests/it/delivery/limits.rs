@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use peat_gateway_mesh::node::Pacing;
+use peat_gateway_state::command::REPORT_ENTRIES_MAX;
 use peat_gateway_state::record::{DEAD_LETTER_BYTES_MAX, DEAD_LETTERS_MAX};
 use serde_json::{Value, json};
 
@@ -90,7 +91,9 @@ fn a_sink_is_suspended_at_10000_dead_letters_and_loses_no_event() {
         let rounds = DEAD_LETTERS_MAX / DOCUMENTS + 1;
         let write = || (0..rounds).for_each(|round| fixture.write(DOCUMENTS, round));
         let dead_letters = overflow_and_redrive(&fixture, rounds * DOCUMENTS, write).await;
-        assert_eq!(dead_letters, DEAD_LETTERS_MAX);
+        // The report that would exceed the limit is rejected as a whole.
+        let room = DEAD_LETTERS_MAX.checked_sub(dead_letters);
+        assert!(room.is_some_and(|room| room < REPORT_ENTRIES_MAX as u64), "{dead_letters}");
     });
 }
 
