@@ -31,7 +31,7 @@
       <td><a href={to`/orgs/${sink.org_id}/sinks/${sink.sink_id}`}><Name text={sinkName(sink)} /></a></td>
       <td>
         {#if live}
-          {@const { tone, label } = sinkState(live.state, live.warnings)}
+          {const { tone, label } = $derived(sinkState(live.state, live.warnings))}
           <State {tone} text={label} />
         {/if}
       </td>

@@ -62,7 +62,7 @@
         <dt>State</dt>
         <dd>
           {#if status}
-            {@const { tone, label } = sinkState(status.state, status.warnings.length)}
+            {const { tone, label } = $derived(sinkState(status.state, status.warnings.length))}
             <State {tone} text={label} />
           {/if}
         </dd>
