@@ -72,7 +72,7 @@ function sinkNeeds(): Need[] {
       text: `Sink ${sinkName(sink)} (${sink.org_id}) ${phrase}`,
       detail: [
         sink.dead_letters && counted(sink.dead_letters, 'dead letter'),
-        status?.reason ?? status?.warnings.at(0),
+        status?.reason ?? (status?.warnings ?? []).at(0),
       ]
         .filter(Boolean)
         .join(' · '),

@@ -28,6 +28,8 @@
   const status = $derived(read('/orgs/{org_id}/sinks/{sink_id}/status', params).data);
   const cursor = $derived(read('/orgs/{org_id}/sinks/{sink_id}/cursor', params).data);
   const recentRepair = $derived(status?.repairs?.find(({ began_at }) => connection.now - began_at < DAY_MS));
+  // During an upgrade, an older node may respond without warnings.
+  const warnings = $derived(status?.warnings ?? []);
 </script>
 
 <Loaded source={read('/orgs/{org_id}/sinks/{sink_id}', params)}>
@@ -38,7 +40,7 @@
       <ActButton act={changeSink(sink)} />
     </Heading>
     {#if status && status.state !== 'running'}<Cause {sink} {status} />{/if}
-    {#each status?.warnings ?? [] as warning, index (index)}
+    {#each warnings as warning, index (index)}
       <Notice tone="warn">
         <strong>Warning:</strong>
         {asSentence(warning)}
@@ -62,7 +64,7 @@
         <dt>State</dt>
         <dd>
           {#if status}
-            {const { tone, label } = $derived(sinkState(status.state, status.warnings.length))}
+            {const { tone, label } = $derived(sinkState(status.state, warnings.length))}
             <State {tone} text={label} />
           {/if}
         </dd>
