@@ -40,11 +40,11 @@ impl KafkaSink {
 pub enum KafkaCompression {
     /// No compression, which every broker accepts.
     None,
-    /// Gzip.
+    /// The smallest batches, at the highest CPU cost.
     Gzip,
-    /// Snappy.
+    /// A fast codec for brokers that reject LZ4.
     Snappy,
-    /// LZ4.
+    /// The default: fast, but rejected by some hosted brokers.
     #[default]
     Lz4,
 }
