@@ -76,12 +76,17 @@ pub fn check_sink(
     assert_eq!(seen.len(), expected.len(), "{name}: events are missing");
 }
 
-/// Returns the file sink's files, in the order of the epochs that wrote them.
+/// Returns the file sink's files, in the order of the epochs that wrote them. A sink creates its
+/// directory some time after the sink itself is created, so a missing directory has no files.
 pub fn sink_files(root: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     let mut open = vec![root.to_path_buf()];
     while let Some(next) = open.pop() {
-        for entry in std::fs::read_dir(next).expect("a directory").flatten() {
+        let entries = match std::fs::read_dir(next) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+            entries => entries.expect("a directory"),
+        };
+        for entry in entries.flatten() {
             match entry.path() {
                 path if path.is_dir() => open.push(path),
                 path => files.push(path),
