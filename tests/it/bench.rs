@@ -78,14 +78,15 @@ fn a_quick_benchmark_measures_every_row_and_meets_no_target_without_its_baseline
 
 /// Runs a single suite at a small scale and returns its rows.
 fn quick_rows(suite: &str) -> Vec<Value> {
-    rows_of(command(), suite)
+    rows_of(command(), suite, &[])
 }
 
-fn rows_of(mut gateway: std::process::Command, suite: &str) -> Vec<Value> {
+fn rows_of(mut gateway: std::process::Command, suite: &str, options: &[&str]) -> Vec<Value> {
     let directory = tempfile::tempdir().expect("a directory");
     let json = directory.path().join("rows.json");
     let output = gateway
         .args(["bench", "--suite", suite, "--quick"])
+        .args(options)
         .args(["--data".as_ref(), directory.path().join("data").as_os_str()])
         .args(["--json".as_ref(), json.as_os_str()])
         .output()
@@ -127,6 +128,27 @@ fn a_quick_benchmark_of_meshes_measures_every_row() {
 }
 
 #[test]
+fn a_quick_fleet_loses_no_change_in_a_failover_and_meets_no_target_without_its_baseline() {
+    let _exclusive = exclusive();
+    let only = ["--alone", "--only", "steady", "--only", "failover", "--only", "automerge-repo"];
+    let rows = rows_of(command(), "fleet", &only);
+    let [steady, leader_cpu, leader_memory, failover, compared] = &rows[..] else {
+        panic!("expected five rows: {rows:?}");
+    };
+    for (row, name) in [(steady, "fleet/steady"), (failover, "fleet/failover")] {
+        assert_eq!(row["name"], name);
+        assert!(row["ours"].as_f64().is_some_and(|ours| ours > 0.0), "{row}");
+        assert_eq!(row["sides"][0]["failed"], 0, "{row}");
+    }
+    assert!(steady["sides"][0]["latency_p99_ms"].is_number(), "{steady}");
+    for row in [leader_cpu, leader_memory, compared] {
+        assert!(row["ours"].is_number(), "{row}");
+    }
+    assert_eq!(compared["met"], false, "{compared}");
+    assert_eq!(compared["missing"][0], "automerge-repo 2.5.6", "{compared}");
+}
+
+#[test]
 fn a_quick_benchmark_of_payloads_compares_state_with_patches_for_both_histories() {
     let _exclusive = exclusive();
     let rows = quick_rows("payload");
@@ -151,7 +173,7 @@ fn a_quick_benchmark_of_payloads_compares_state_with_patches_for_both_histories(
 #[test]
 fn a_quick_benchmark_of_delivery_measures_every_kind_of_sink() {
     let _exclusive = exclusive();
-    let rows = rows_of(crate::support::sink_servers::with_servers(), "delivery");
+    let rows = rows_of(crate::support::sink_servers::with_servers(), "delivery", &[]);
     for kind in ["kafka", "nats", "redis", "postgres", "webhook-batches", "webhook-singly", "file"]
     {
         let Some(row) = rows.iter().find(|row| row["name"] == format!("delivery/{kind}")) else {

@@ -76,7 +76,7 @@ impl Baselines {
 }
 
 /// Returns the directory into which `.ci/bench` installs the baselines.
-fn cache() -> PathBuf {
+pub(super) fn cache() -> PathBuf {
     let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home);
     cache.unwrap_or_default().join("peat-gateway/bench/bin")

@@ -13,7 +13,7 @@
 //! * [`sides`]: the order in which the systems are put under load.
 //! * [`load`] over [`http2`] ([`hpack`]) or [`http`], in [`protocol`]: clients.
 //! * [`failover`], [`handover`], [`journal`] ([`jetstream`]), [`growth`], [`pipeline`]: other rows.
-//! * [`delivery`], [`enrollment`], [`mesh`], [`payload`]: separate suites.
+//! * [`delivery`], [`enrollment`], [`fleet`], [`mesh`], [`payload`]: separate suites.
 //! * [`sample`], [`report`], [`table`], [`plots`]: results.
 //!
 //! Everything runs on one machine. The servers and the load generator share its CPUs, so only ratios within
@@ -28,6 +28,7 @@ mod disk;
 mod enrollment;
 mod etcd;
 mod failover;
+mod fleet;
 mod gateway;
 mod growth;
 mod handover;
@@ -82,11 +83,14 @@ struct BenchArguments {
     /// The set of benchmarks to run
     #[arg(long, value_enum, default_value_t)]
     suite: Suite,
-    /// Number of rounds; the systems alternate, and each row shows the median, minimum and maximum
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    /// Number of rounds; the systems alternate, and each row shows the median, minimum and maximum (3 by default
+    /// in the fleet suite)
+    #[arg(long, default_value_t = 5, default_value_if("suite", "fleet", "3"))]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// Seconds of load per measurement
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
+    /// Seconds of load per measurement (30 by default in the fleet suite)
+    #[arg(long, default_value_t = 5, default_value_if("suite", "fleet", "30"))]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
     /// Number of times each system's leader is killed, across all rounds
     #[arg(long, default_value_t = 30)]
@@ -112,7 +116,8 @@ struct BenchArguments {
     /// Write plots into this directory
     #[arg(long, value_name = "DIR")]
     plots: Option<PathBuf>,
-    /// Write core.json and the plots into this directory, and the table into its README.md
+    /// Write core.json and the plots into this directory, and the table into its README.md; the fleet suite writes
+    /// fleet.json and fleet.md
     #[arg(long, value_name = "DIR")]
     docs: Option<PathBuf>,
     /// The commit being measured, recorded with the results
@@ -125,7 +130,7 @@ struct BenchArguments {
     /// The nats-server binary to compare with, instead of the one that .ci/bench installs
     #[arg(long, value_name = "PATH")]
     nats_server: Option<PathBuf>,
-    /// Measure only the gateway, without etcd and NATS
+    /// Measure only the gateway, without etcd, NATS and automerge-repo
     #[arg(long, conflicts_with_all = ["etcd", "nats_server"])]
     alone: bool,
     /// Data directory for the servers; defaults to a temporary directory
@@ -137,6 +142,9 @@ struct BenchArguments {
     /// Directory with the libraries of Kafka Connect and its file source, to compare the Kafka sink with
     #[arg(long, value_name = "DIR", requires = "kafka")]
     kafka_connect: Option<PathBuf>,
+    /// The options of the `fleet` suite.
+    #[command(flatten)]
+    fleet: fleet::FleetArguments,
 }
 
 /// A set of rows.
@@ -153,6 +161,8 @@ enum Suite {
     Delivery,
     /// The `state` payload beside `patches`, from a device to a file sink, by length of history; only the options `rounds`, `json` and `data` apply
     Payload,
+    /// Many devices that write at a fixed rate, compared with automerge-repo; also failover, memory, idle cost and old documents
+    Fleet,
 }
 
 /// The sizes and durations derived from the arguments.

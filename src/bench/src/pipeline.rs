@@ -232,9 +232,16 @@ pub(super) async fn prepare_organization(
     ] {
         nodes.create(&path, &body.to_string()).await?;
     }
+    credentials(nodes, &format!("/orgs/{org}/formations/field")).await
+}
+
+/// Returns the credentials of the formation at this path.
+///
+/// # Errors
+/// The gateway rejects the request.
+pub(super) async fn credentials(nodes: &Cluster, formation: &str) -> anyhow::Result<Credentials> {
     let mut connection = Connection::open(&nodes.hosts[0]).await?;
-    let path = format!("/orgs/{org}/formations/field/credentials");
-    let status = connection.send("GET", &path, "").await?;
+    let status = connection.send("GET", &format!("{formation}/credentials"), "").await?;
     let response: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
     let Some(text) = response["credentials"].as_str().filter(|_| status == 200) else {
         bail!("reading the formation's credentials returned {status}");

@@ -257,6 +257,14 @@ impl Check {
         let both = |pick: fn(&Side) -> Option<f64>| ratio(of(ours, pick), of(theirs, pick));
         let (value, met): (_, fn(f64, f64) -> bool) = match self {
             Check::RatioAtLeast(_) => (median(&ratios.values), |value, limit| value >= limit),
+            Check::RatioAtMost(_) => (median(&ratios.values), |value, limit| value <= limit),
+            Check::LatencyAtMost(_) => {
+                (of(ours, |side| side.latency_p99_ms), |value, limit| value <= limit)
+            }
+            Check::NothingLost => {
+                let lost = ours.map(|side| side.failed + theirs.map_or(0, |side| side.failed));
+                (lost.map(|lost| lost as f64), |value, limit| value <= limit)
+            }
             Check::LatencyRatioAtMost(_) => {
                 (median(&ratios.latencies), |value, limit| value <= limit)
             }

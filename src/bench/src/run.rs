@@ -26,10 +26,14 @@ const UNDISTURBED_LOADS: u32 = 3;
 /// # Errors
 /// A measurement failed. The others are still run and written.
 pub(super) async fn run(arguments: BenchArguments) -> anyhow::Result<()> {
+    if let Some(devices) = &arguments.fleet.fleet_floor {
+        return super::fleet::floor::serve(devices).await;
+    }
     match arguments.suite {
         Suite::Core => {}
         Suite::Enrollment => return enrollment::run(&arguments).await,
         Suite::Delivery => return super::delivery::run(&arguments).await,
+        Suite::Fleet => return super::fleet::run(&arguments).await,
         Suite::Mesh => return mesh::run(&arguments).await,
         Suite::Payload => return super::payload::run(&arguments).await,
     }
@@ -317,7 +321,11 @@ impl Bench {
     }
 }
 
-fn write_json(file: &Path, run: &Run) -> anyhow::Result<()> {
+/// Writes all rows to a file.
+///
+/// # Errors
+/// The file can't be written.
+pub(super) fn write_json(file: &Path, run: &Run) -> anyhow::Result<()> {
     let text = serde_json::to_string_pretty(run)? + "\n";
     std::fs::write(file, text).with_context(|| format!("could not write {}", file.display()))?;
     eprintln!("wrote {}", file.display());

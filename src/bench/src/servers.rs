@@ -131,10 +131,15 @@ impl Servers {
 
     /// Returns the CPU seconds used by all servers, including earlier runs.
     pub(super) fn cpu_seconds(&self) -> f64 {
+        self.cpu_seconds_of_each().iter().sum()
+    }
+
+    /// Returns the CPU seconds used by each server, including earlier runs.
+    pub(super) fn cpu_seconds_of_each(&self) -> Vec<f64> {
         let running = |process: &Process| {
             process.child.as_ref().map_or(0.0, |child| machine::cpu_seconds(child.id()))
         };
-        self.processes.iter().map(|process| process.exited_cpu_seconds + running(process)).sum()
+        self.processes.iter().map(|process| process.exited_cpu_seconds + running(process)).collect()
     }
 
     /// Fails if a server has exited unexpectedly.

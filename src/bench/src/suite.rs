@@ -11,6 +11,8 @@ pub(super) enum Baseline {
     Etcd,
     /// Three NATS servers with JetStream.
     JetStream,
+    /// One automerge-repo sync server.
+    AutomergeRepo,
     /// The same gateway with a smaller state.
     Smaller,
 }
@@ -20,6 +22,10 @@ pub(super) enum Baseline {
 pub(super) enum Check {
     /// Minimum median ratio of the gateway to the baseline.
     RatioAtLeast(f64),
+    /// Maximum median ratio of the gateway to the baseline.
+    RatioAtMost(f64),
+    /// Upper limit for the gateway's p99 latency in ms, as a median over the rounds.
+    LatencyAtMost(f64),
     /// Maximum ratio of the gateway's p99 latency to the baseline's, as a median over the rounds.
     LatencyRatioAtMost(f64),
     /// The gateway's median is lower than the baseline's.
@@ -34,6 +40,8 @@ pub(super) enum Check {
     MaxAtMost(f64, &'static str),
     /// No request fails.
     NothingFails,
+    /// Every change arrives, on both sides.
+    NothingLost,
 }
 
 impl Check {
@@ -41,6 +49,9 @@ impl Check {
     pub(super) fn describe(&self) -> String {
         match self {
             Check::RatioAtLeast(limit) => format!("≥ {limit}×"),
+            Check::RatioAtMost(limit) => format!("≤ {}×", (limit * 1e3).round() / 1e3),
+            Check::LatencyAtMost(limit) => format!("p99 ≤ {limit} ms"),
+            Check::NothingLost => "0 lost changes".to_owned(),
             Check::LatencyRatioAtMost(limit) => format!("p99 ≤ {limit}×"),
             Check::MedianBelowTheirs => "p50 below baseline".to_owned(),
             Check::P99BelowTheirs => "p99 below baseline".to_owned(),
@@ -54,12 +65,15 @@ impl Check {
     /// Returns the threshold that the value is compared with.
     pub(super) fn limit(&self) -> f64 {
         match self {
-            Check::RatioAtLeast(limit) | Check::LatencyRatioAtMost(limit) => *limit,
+            Check::RatioAtLeast(limit)
+            | Check::RatioAtMost(limit)
+            | Check::LatencyAtMost(limit)
+            | Check::LatencyRatioAtMost(limit) => *limit,
             Check::MedianAtMost(limit, _)
             | Check::P99AtMost(limit, _)
             | Check::MaxAtMost(limit, _) => *limit,
             Check::MedianBelowTheirs | Check::P99BelowTheirs => 1.0,
-            Check::NothingFails => 0.0,
+            Check::NothingFails | Check::NothingLost => 0.0,
         }
     }
 }

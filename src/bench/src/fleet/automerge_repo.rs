@@ -1,0 +1,199 @@
+//! The baseline: an automerge-repo sync server on Node.js, with one WebSocket client for each device.
+//!
+//! The clients send CBOR messages as automerge-repo's own do, and keep their sync state between writes. They
+//! are ephemeral peers, for which the server doesn't store sync states. Both choices favor the server.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use automerge::sync::Message;
+use minicbor::{Decoder, Encoder};
+use sha2::{Digest as _, Sha256};
+use tokio::task::JoinSet;
+
+use super::device::{Behavior, Device};
+use super::ledger::Arrivals;
+use super::load::{self, Load, Schedule, Window};
+use super::websocket;
+use crate::cluster::reset_directory;
+use crate::sample::Sample;
+use crate::servers::{Servers, foreign, free_ports};
+use crate::{baselines, machine};
+
+/// The baseline's product and version.
+pub(super) const NAME: &str = "automerge-repo 2.5.6";
+/// The server's peer ID, as set in `automerge-repo.mjs`.
+const SERVER_ID: &str = "storage-server";
+/// The server keeps up if it acknowledges at least this share of the offered rate.
+const SUSTAINED_SHARE_MIN: f64 = 0.95;
+/// Delay before a client connects again. An overloaded server closes connections whose pongs it reads late.
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
+const BASE58: &[u8; 58] = b"123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
+
+/// Returns the script that `.ci/automerge-repo` installs, if it and Node.js are present.
+pub(super) fn find() -> Option<PathBuf> {
+    let script = baselines::cache().join(NAME.replace(' ', "-")).join("server.mjs");
+    (script.is_file() && machine::version(Path::new("node")).is_some()).then_some(script)
+}
+
+/// A server whose load has been measured and stopped.
+pub(super) struct Trial {
+    window: Window,
+    offered: f64,
+    arrivals: Arrivals,
+    servers: Servers,
+    _clients: JoinSet<()>,
+}
+
+impl Trial {
+    /// Starts a server and puts it under load.
+    ///
+    /// # Errors
+    /// The server fails, or doesn't accept every device and its document.
+    pub(super) async fn run(
+        script: &Path,
+        directory: &Path,
+        device_count: usize,
+        schedule: Schedule,
+    ) -> anyhow::Result<Self> {
+        reset_directory(directory)?;
+        let port = free_ports(1)?[0];
+        let mut command = foreign(Path::new("node"));
+        command.arg(script).arg(port.to_string()).arg(directory.join("documents"));
+        command.env("NODE_ENV", "production").env_remove("DEBUG");
+        let mut servers = Servers::default();
+        servers.add(command, directory.join("server.log"))?;
+        servers.start_all()?;
+
+        let mut arrivals = Arrivals::by_acknowledgment();
+        let behavior = Behavior { resets_on_write: false, arrives_on_ack: true };
+        let (mut devices, mut clients) = (Vec::new(), JoinSet::new());
+        for number in 0..device_count {
+            let device = Device::new(behavior, arrivals.ledger.clone());
+            devices.push(Arc::clone(&device));
+            let id = format!("unit-{number}");
+            let document_id = base58check(&Sha256::digest(&id)[..16]);
+            clients.spawn(Client { device, id, document_id }.run(format!("127.0.0.1:{port}")));
+        }
+        load::wait_for_peers(&mut servers, &devices).await?;
+        let load = Load::start(&devices, &mut arrivals, schedule).await?;
+        let window = Window::measure(&mut servers, &mut arrivals, schedule.window).await?;
+        load.stop().await;
+        let offered = schedule.changes_per_second;
+        Ok(Self { window, offered, arrivals, servers, _clients: clients })
+    }
+
+    /// Whether the server acknowledged changes as fast as they were written.
+    pub(super) fn has_kept_up(&self) -> bool {
+        self.window.rate() >= self.offered * SUSTAINED_SHARE_MIN
+    }
+
+    /// Describes the achieved rate.
+    pub(super) fn describe(&self) -> String {
+        let verdict = if self.has_kept_up() { "kept up" } else { "could not keep up" };
+        let (offered, rate) = (self.offered, self.window.rate());
+        format!("{NAME} {verdict} with {offered:.0} changes/s ({rate:.0} acknowledged per second)")
+    }
+
+    /// Waits until the server's heads cover every change, and returns its CPU time per change in µs.
+    ///
+    /// # Errors
+    /// The server has exited.
+    pub(super) async fn finish(mut self) -> anyhow::Result<Sample> {
+        self.arrivals.drain_to(0).await?;
+        self.servers.check()?;
+        let failed = self.arrivals.ledger.in_flight() as u64;
+        Ok(Sample { failed, ..Sample::of(self.window.servers_us()) })
+    }
+}
+
+/// A device with one document, as a peer of the server.
+struct Client {
+    device: Arc<Device>,
+    id: String,
+    document_id: String,
+}
+
+impl Client {
+    async fn run(self, host: String) {
+        loop {
+            // A failure that persists shows up as a device without a peer, or as lost changes.
+            drop(self.sync(&host).await);
+            tokio::time::sleep(RECONNECT_DELAY).await;
+        }
+    }
+
+    async fn sync(&self, host: &str) -> anyhow::Result<()> {
+        let (sender, mut receiver) = websocket::connect(host).await?;
+        let mut join = Encoder::new(Vec::new());
+        join.map(4)?.str("type")?.str("join")?.str("senderId")?.str(&self.id)?;
+        join.str("peerMetadata")?.map(1)?.str("isEphemeral")?.bool(true)?;
+        join.str("supportedProtocolVersions")?.array(1)?.str("1")?;
+        sender.send(join.writer()).await?;
+        receiver.receive(&sender).await?;
+        self.device.record_connection();
+        tokio::select! {
+            result = self.send(&sender) => result,
+            result = self.receive(&mut receiver, &sender) => result,
+        }
+    }
+
+    async fn send(&self, sender: &websocket::Sender) -> anyhow::Result<()> {
+        loop {
+            let (_, data) = self.device.next_message().await;
+            let mut sync = Encoder::new(Vec::new());
+            sync.map(5)?.str("type")?.str("sync")?.str("senderId")?.str(&self.id)?;
+            sync.str("targetId")?.str(SERVER_ID)?.str("documentId")?.str(&self.document_id)?;
+            sync.str("data")?.bytes(&data)?;
+            sender.send(sync.writer()).await?;
+        }
+    }
+
+    async fn receive(
+        &self,
+        receiver: &mut websocket::Receiver,
+        sender: &websocket::Sender,
+    ) -> anyhow::Result<()> {
+        loop {
+            let message = receiver.receive(sender).await?;
+            let mut fields = Decoder::new(&message);
+            for _ in 0..fields.map()?.unwrap_or(0) {
+                match fields.str()? {
+                    "data" => self.device.receive(0, Message::decode(fields.bytes()?)?),
+                    _ => fields.skip()?,
+                }
+            }
+        }
+    }
+}
+
+/// Encodes bytes as automerge-repo's document IDs are encoded.
+fn base58check(bytes: &[u8]) -> String {
+    let checked = [bytes, &Sha256::digest(Sha256::digest(bytes))[..4]].concat();
+    // Least significant first.
+    let mut digits: Vec<usize> = Vec::new();
+    for byte in &checked {
+        let mut carry = usize::from(*byte);
+        for digit in &mut digits {
+            carry += *digit << 8;
+            (*digit, carry) = (carry % BASE58.len(), carry / BASE58.len());
+        }
+        while carry > 0 {
+            digits.push(carry % BASE58.len());
+            carry /= BASE58.len();
+        }
+    }
+    digits.extend(checked.iter().take_while(|byte| **byte == 0).map(|_| 0));
+    digits.iter().rev().map(|digit| char::from(BASE58[*digit])).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn base58check_keeps_leading_zeros() {
+        assert_eq!(base58check(&[0; 21]), "1111111111111111111114oLvT2");
+    }
+}

@@ -1,0 +1,127 @@
+//! Three gateway nodes with organizations, formations, file sinks and connected devices.
+
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use peat_gateway_mesh::formation_key::FormationKey;
+use serde_json::{Value, json};
+
+use super::device::{Behavior, Device};
+use super::ledger::Arrivals;
+use super::quic::{self, MeshDevices};
+use super::{Shape, load};
+use crate::cluster::Cluster;
+use crate::http::Connection;
+use crate::{gateway, machine, pipeline};
+
+/// The quotas of each organization, which no row should reach.
+const QUOTA: usize = 1_000_000;
+
+/// A cluster and its fleet. Dropping the value stops both.
+pub(super) struct Deployment {
+    pub(super) cluster: Cluster,
+    pub(super) devices: MeshDevices,
+    pub(super) arrivals: Arrivals,
+}
+
+impl Deployment {
+    /// Starts a cluster and a fleet, and waits until the leader has dialed every device.
+    ///
+    /// # Errors
+    /// A node fails, a request is rejected, or a device isn't dialed in time.
+    pub(super) async fn start(
+        directory: &Path,
+        shape: Shape,
+        resets_on_write: bool,
+    ) -> anyhow::Result<Self> {
+        let mut cluster = gateway::start(directory, 0).await?;
+        let arrivals = Arrivals::in_sinks(directory.join("sinks"));
+        for organization in 0..shape.organizations {
+            create_organization(&mut cluster, organization).await?;
+        }
+        let behavior = Behavior { resets_on_write, arrives_on_ack: false };
+        let mut devices = MeshDevices::default();
+        for formation in 0..shape.formations {
+            let mut endpoints = Vec::new();
+            for _ in 0..shape.devices_in(formation) {
+                endpoints.push(quic::bind().await?);
+            }
+            let peers: Vec<String> = endpoints.iter().map(quic::address).collect();
+            let organization = formation % shape.organizations;
+            let path = create_formation(&mut cluster, organization, formation, &peers).await?;
+            let credentials = pipeline::credentials(&cluster, &path).await?;
+            let key =
+                FormationKey::from_secret(credentials.mesh_name(), credentials.formation_secret())?;
+            for endpoint in &endpoints {
+                devices.add(Device::new(behavior, arrivals.ledger.clone()), endpoint, key.clone());
+            }
+        }
+        load::wait_for_peers(&mut cluster.servers, &devices.all).await?;
+        // Neighbors in the write schedule belong to different formations, so that a formation's writes are
+        // spread evenly too and don't share commits more often than those of independent devices.
+        devices.all = interleave(&devices.all, shape);
+        Ok(Self { cluster, devices, arrivals })
+    }
+
+    /// Returns the details of the gaps that the gateway reports for the first formation.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub(super) async fn gaps(&mut self) -> anyhow::Result<Vec<String>> {
+        let leader = self.cluster.leader().await?;
+        let mut connection = Connection::open(&self.cluster.hosts[leader]).await?;
+        let status = connection.send("GET", "/completeness", "").await?;
+        ensure!(status == 200, "GET /completeness returned {status}");
+        let response: Value = serde_json::from_slice(connection.body())?;
+        let gaps = response[0]["gaps"].as_array().into_iter().flatten();
+        Ok(gaps.filter_map(|gap| gap["detail"].as_str().map(str::to_owned)).collect())
+    }
+}
+
+/// Reorders items that are grouped by formation: the first of each formation, then the second, and so on.
+fn interleave<T: Clone>(grouped: &[T], shape: Shape) -> Vec<T> {
+    let positions = (0..shape.formations).flat_map(|formation| 0..shape.devices_in(formation));
+    let mut items: Vec<_> = positions.zip(grouped).collect();
+    items.sort_by_key(|(position, _)| *position);
+    items.into_iter().map(|(_, item)| item.clone()).collect()
+}
+
+/// Creates an organization with a file sink.
+///
+/// # Errors
+/// A request is rejected.
+pub(super) async fn create_organization(
+    cluster: &mut Cluster,
+    number: usize,
+) -> anyhow::Result<()> {
+    let id = format!("org-{number}");
+    let quotas = json!({ "max_formations": QUOTA, "max_documents_per_formation": QUOTA });
+    let organization = json!({ "org_id": id, "display_name": id, "quotas": quotas });
+    cluster.create("/orgs", &organization.to_string()).await?;
+    let sink = json!({ "sink_type": { "File": { "name": "fleet" } }, "payload": "patches" });
+    cluster.create(&format!("/orgs/{id}/sinks"), &sink.to_string()).await
+}
+
+/// Creates a formation that dials `peers`, and returns its path.
+///
+/// # Errors
+/// The request is rejected.
+pub(super) async fn create_formation(
+    cluster: &mut Cluster,
+    organization: usize,
+    number: usize,
+    peers: &[String],
+) -> anyhow::Result<String> {
+    let (path, id) = (format!("/orgs/org-{organization}/formations"), format!("field-{number}"));
+    cluster.create(&path, &json!({ "app_id": id, "static_peers": peers }).to_string()).await?;
+    Ok(format!("{path}/{id}"))
+}
+
+/// Returns a node's resident memory in MiB.
+///
+/// # Errors
+/// The node isn't running.
+pub(super) fn resident_mib(cluster: &mut Cluster, node: usize) -> anyhow::Result<f64> {
+    cluster.servers.check()?;
+    cluster.servers.pid(node).and_then(machine::resident_mib).context("the node is not running")
+}

@@ -1,0 +1,132 @@
+//! A simulated device, independent of its transport: documents, and the queue of those that need a message.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use automerge::sync::Message;
+use tokio::sync::Notify;
+
+use super::document::Document;
+use super::ledger::Ledger;
+
+/// Maximum number of documents that a device offers again in one poll, as in peat-mesh.
+const OFFERS_MAX: usize = 100;
+
+/// How a device syncs.
+#[derive(Clone, Copy)]
+pub(super) struct Behavior {
+    /// Whether a write discards the sync state, as in peat-mesh. The peer must then request each change, so a
+    /// change takes four messages instead of two.
+    pub(super) resets_on_write: bool,
+    /// Whether a change counts as arrived when the peer acknowledges it, because the peer has no sink.
+    pub(super) arrives_on_ack: bool,
+}
+
+/// A device with one peer.
+pub(super) struct Device {
+    behavior: Behavior,
+    ledger: Ledger,
+    state: Mutex<State>,
+    wake: Notify,
+    has_peer: AtomicBool,
+}
+
+#[derive(Default)]
+struct State {
+    documents: Vec<Document>,
+    /// The indexes of the documents that may have a message to send.
+    queued: BTreeSet<usize>,
+}
+
+impl Device {
+    /// Returns a device without documents.
+    pub(super) fn new(behavior: Behavior, ledger: Ledger) -> Arc<Self> {
+        let (state, wake, has_peer) = Default::default();
+        Arc::new(Self { behavior, ledger, state, wake, has_peer })
+    }
+
+    /// Updates a document, which is created if `index` is the number of documents.
+    pub(super) fn write(&self, index: usize, due: Instant) {
+        let mut state = self.lock();
+        if index == state.documents.len() {
+            state.documents.push(Document::default());
+        }
+        let document = &mut state.documents[index];
+        self.ledger.record_write(document.update(), due);
+        if self.behavior.resets_on_write {
+            document.reset_sync();
+        }
+        state.queued.insert(index);
+        self.wake.notify_one();
+    }
+
+    /// Handles a sync message. Messages about unknown documents are ignored.
+    pub(super) fn receive(&self, index: usize, message: Message) {
+        let mut state = self.lock();
+        let Some(document) = state.documents.get_mut(index) else { return };
+        let acknowledged = document.receive(message);
+        if self.behavior.arrives_on_ack {
+            acknowledged.iter().for_each(|hash| self.ledger.record_arrival(hash));
+        }
+        state.queued.insert(index);
+        self.wake.notify_one();
+    }
+
+    /// Waits for the next sync message, and returns it encoded, with its document's index. Cancel-safe.
+    pub(super) async fn next_message(&self) -> (usize, Vec<u8>) {
+        loop {
+            if let Some(next) = self.dequeue() {
+                return next;
+            }
+            self.wake.notified().await;
+        }
+    }
+
+    fn dequeue(&self) -> Option<(usize, Vec<u8>)> {
+        let mut state = self.lock();
+        loop {
+            let index = state.queued.pop_first()?;
+            if let Some(message) = state.documents[index].generate() {
+                return Some((index, message.encode()));
+            }
+        }
+    }
+
+    /// Starts over with a new connection.
+    pub(super) fn record_connection(&self) {
+        self.lock().documents.iter_mut().for_each(Document::reset_sync);
+        self.has_peer.store(true, Ordering::Relaxed);
+        self.offer_unacknowledged();
+    }
+
+    /// Whether the device has had a connection.
+    pub(super) fn has_peer(&self) -> bool {
+        self.has_peer.load(Ordering::Relaxed)
+    }
+
+    /// Restarts the exchanges that haven't finished, in case a message was lost.
+    pub(super) fn offer_unacknowledged(&self) {
+        let State { documents, queued } = &mut *self.lock();
+        let all = documents.iter_mut().enumerate();
+        for (index, document) in all.filter(|(_, one)| !one.is_acknowledged()).take(OFFERS_MAX) {
+            document.reset_sync();
+            queued.insert(index);
+            self.wake.notify_one();
+        }
+    }
+
+    /// Restarts every exchange, and returns the first message of each, in the order of the documents.
+    pub(super) fn offer_all(&self) -> Vec<Vec<u8>> {
+        let offer = |document: &mut Document| {
+            document.reset_sync();
+            document.generate().expect("a new exchange starts with a message").encode()
+        };
+        self.lock().documents.iter_mut().map(offer).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

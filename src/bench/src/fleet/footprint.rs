@@ -1,0 +1,113 @@
+//! Memory with many documents, and the cost of idle formations and of an idle cluster.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use super::Shape;
+use super::deployment::{Deployment, create_formation, create_organization, resident_mib};
+use super::rows::MEMORY_MIB_MAX;
+use crate::cluster::Cluster;
+use crate::gateway;
+use crate::sample::Sample;
+
+/// Maximum number of documents in flight. At the limit, the devices wait.
+const IN_FLIGHT_MAX: usize = 2_000;
+/// Loading stops at this much memory on the leader, so that a miss doesn't exhaust the machine.
+const ABORT_MIB: f64 = 3.0 * MEMORY_MIB_MAX;
+
+/// Has one device in each formation create `documents`. Returns the leader's peak memory in MiB, and a note.
+///
+/// # Errors
+/// A node fails, or the fleet can't be set up.
+pub(super) async fn with_documents(
+    directory: &Path,
+    shape: Shape,
+    documents: usize,
+) -> anyhow::Result<(Sample, String)> {
+    let shape = Shape { devices: shape.formations, ..shape };
+    let Deployment { mut cluster, devices, mut arrivals } =
+        Deployment::start(directory, shape, true).await?;
+    let (started, mut peak) = (Instant::now(), 0.0_f64);
+    for index in 0..documents {
+        devices.all.iter().for_each(|device| device.write(index, Instant::now()));
+        let is_progressing = arrivals.drain_to(IN_FLIGHT_MAX).await?;
+        peak = peak.max(largest_mib(&mut cluster)?);
+        if !is_progressing || peak > ABORT_MIB {
+            break;
+        }
+    }
+    arrivals.drain_to(0).await?;
+    peak = peak.max(largest_mib(&mut cluster)?);
+    let ledger = &arrivals.ledger;
+    let stopped =
+        if peak > ABORT_MIB { format!(", stopped above {ABORT_MIB} MiB") } else { String::new() };
+    let note = format!(
+        "{} formations × {documents} documents: {} arrived in {:.0} s{stopped}",
+        shape.formations,
+        ledger.arrived(),
+        started.elapsed().as_secs_f64(),
+    );
+    Ok((Sample { failed: ledger.in_flight() as u64, ..Sample::of(peak) }, note))
+}
+
+/// Returns the memory of the largest node, which is the leader even if leadership has moved.
+fn largest_mib(cluster: &mut Cluster) -> anyhow::Result<f64> {
+    (0..cluster.hosts.len())
+        .try_fold(0.0, |largest, node| Ok(resident_mib(cluster, node)?.max(largest)))
+}
+
+/// Returns the leader's memory in MiB for each of `count` further formations without devices, and a note.
+///
+/// # Errors
+/// A node fails, or a request is rejected.
+pub(super) async fn idle_formation(
+    directory: &Path,
+    count: usize,
+    rest: Duration,
+) -> anyhow::Result<(Sample, String)> {
+    let mut cluster = gateway::start(directory, 0).await?;
+    create_organization(&mut cluster, 0).await?;
+    // The first formation also pays for code and threads that all of them share.
+    create_formation(&mut cluster, 0, 0, &[]).await?;
+    sleep(rest).await;
+    let leader = cluster.leader().await?;
+    let before = resident_mib(&mut cluster, leader)?;
+    for number in 1..=count {
+        create_formation(&mut cluster, 0, number, &[]).await?;
+    }
+    sleep(rest).await;
+    let percent = cpu_percent(&mut cluster, rest).await?;
+    let after = resident_mib(&mut cluster, leader)?;
+    let note = format!(
+        "{count} more formations took the leader from {before:.0} to {after:.0} MiB, and the three nodes \
+         then used {percent:.1} % of a core"
+    );
+    Ok((Sample::of((after - before) / count as f64), note))
+}
+
+/// Returns the CPU usage of three nodes without organizations, in percent of a core.
+///
+/// # Errors
+/// A node fails.
+pub(super) async fn idle_cluster(
+    directory: &Path,
+    rest: Duration,
+    window: Duration,
+) -> anyhow::Result<Sample> {
+    let mut cluster = gateway::start(directory, 0).await?;
+    sleep(rest).await;
+    cpu_percent(&mut cluster, window).await.map(Sample::of)
+}
+
+/// Measures the CPU usage of all nodes for `window`, in percent of a core.
+///
+/// # Errors
+/// A node has exited.
+pub(super) async fn cpu_percent(cluster: &mut Cluster, window: Duration) -> anyhow::Result<f64> {
+    let (before, started) = (cluster.servers.cpu_seconds(), Instant::now());
+    sleep(window).await;
+    cluster.servers.check()?;
+    Ok((cluster.servers.cpu_seconds() - before) * 100.0 / started.elapsed().as_secs_f64())
+}

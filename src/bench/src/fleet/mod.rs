@@ -1,0 +1,345 @@
+//! The `fleet` suite: many devices that each write about once a second.
+//!
+//! ```text
+//!   load ─► devices ─┬─ QUIC ──────► three gateway nodes ─► file sinks ─┐
+//!                    ├─ QUIC ──────► the floor ─────────────── acks ────┼─► ledger ─► report
+//!                    └─ WebSocket ─► automerge-repo ────────── acks ────┘
+//! ```
+//!
+//! * [`document`], [`device`], [`quic`], [`websocket`]: devices. * [`load`], [`ledger`]: writes and arrivals.
+//! * [`deployment`]: the gateway's side. * [`automerge_repo`], [`floor`]: the baselines.
+//! * [`steady`], [`footprint`], [`age`]: measurements. * [`rows`]: targets.
+
+mod age;
+mod automerge_repo;
+mod deployment;
+mod device;
+mod document;
+pub(super) mod floor;
+mod footprint;
+mod ledger;
+mod load;
+mod quic;
+mod rows;
+mod steady;
+mod websocket;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::ensure;
+use clap::Args;
+use clap::builder::RangedU64ValueParser;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use self::age::AgeSizes;
+use self::automerge_repo::Trial;
+use self::load::Schedule;
+use crate::machine::Machine;
+use crate::report::{OURS, Report, Run};
+use crate::sample::Sample;
+use crate::suite::Baseline;
+use crate::{BenchArguments, REST, run, table};
+
+/// The rate at which CPU time is compared if automerge-repo can't keep up with the full load.
+const FALLBACK_CHANGES_PER_SECOND: f64 = 500.0;
+/// Maximum number of devices in a formation, which is the gateway's limit for static peers.
+const FORMATION_DEVICES_MAX: usize = 64;
+/// How long the load runs before it is measured, so that caches are filled and Node.js has compiled its code.
+const WARM_UP: Duration = Duration::from_secs(5);
+
+/// The options of the `fleet` suite.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Options of the fleet suite")]
+pub(super) struct FleetArguments {
+    /// Number of devices; at most 64 per formation
+    #[arg(long, default_value_t = 1_000, value_parser = count())]
+    devices: usize,
+    /// Number of formations
+    #[arg(long, default_value_t = 100, value_parser = count())]
+    formations: usize,
+    /// Number of organizations, each with one file sink; limited to the number of formations
+    #[arg(long, default_value_t = 10, value_parser = count())]
+    organizations: usize,
+    /// Changes per second that each device writes
+    #[arg(long, default_value_t = 1.0)]
+    rate: f64,
+    /// Documents per formation in the row fleet/memory/documents
+    #[arg(long, default_value_t = 10_000, value_parser = count())]
+    documents: usize,
+    /// Number of earlier updates in the row fleet/age
+    #[arg(long, default_value_t = 100_000, value_parser = count())]
+    updates: usize,
+    /// Run as the floor's process, for the devices in this file
+    #[arg(long, value_name = "FILE", hide = true)]
+    pub(super) fleet_floor: Option<PathBuf>,
+}
+
+fn count() -> RangedU64ValueParser<usize> {
+    RangedU64ValueParser::new().range(1..=1_000_000)
+}
+
+/// The size of a fleet. Formations are spread evenly over the organizations, and devices over the formations.
+#[derive(Clone, Copy)]
+struct Shape {
+    devices: usize,
+    formations: usize,
+    organizations: usize,
+}
+
+impl Shape {
+    fn devices_in(self, formation: usize) -> usize {
+        self.devices / self.formations + usize::from(formation < self.devices % self.formations)
+    }
+}
+
+/// The sizes and durations derived from the arguments.
+#[derive(Clone, Copy)]
+struct FleetParameters {
+    rounds: usize,
+    shape: Shape,
+    schedule: Schedule,
+    documents: usize,
+    age: AgeSizes,
+    /// How long nodes are left idle before they are measured.
+    rest: Duration,
+}
+
+impl FleetParameters {
+    fn of(arguments: &BenchArguments) -> anyhow::Result<Self> {
+        if arguments.quick {
+            let rest = Duration::from_millis(200);
+            return Ok(Self {
+                rounds: 1,
+                shape: Shape { devices: 7, formations: 3, organizations: 2 },
+                schedule: Schedule { changes_per_second: 35.0, warm_up: rest, window: rest * 4 },
+                documents: 20,
+                age: AgeSizes { history: 100, measured: 10 },
+                rest,
+            });
+        }
+        let FleetArguments { devices, formations, organizations, rate, documents, updates, .. } =
+            arguments.fleet;
+        ensure!((0.1..=1000.0).contains(&rate), "invalid --rate {rate}: use 0.1 to 1000");
+        let formations_min = devices.div_ceil(FORMATION_DEVICES_MAX);
+        ensure!(
+            formations >= formations_min,
+            "a formation dials at most {FORMATION_DEVICES_MAX} devices: lower --devices, or use \
+             --formations {formations_min} or more"
+        );
+        Ok(Self {
+            rounds: arguments.rounds as usize,
+            shape: Shape { devices, formations, organizations: organizations.min(formations) },
+            schedule: Schedule {
+                changes_per_second: rate * devices as f64,
+                warm_up: WARM_UP,
+                window: Duration::from_secs(arguments.seconds),
+            },
+            documents,
+            age: AgeSizes { history: updates, measured: 300 },
+            rest: REST,
+        })
+    }
+}
+
+/// Measures the selected rows, prints the table, and writes the requested output files.
+///
+/// # Errors
+/// The options are invalid, a measurement failed, or the gateway lost a change. The other rows are still
+/// measured and written.
+pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
+    let parameters = FleetParameters::of(arguments)?;
+    // Each device has its own sockets. If the limit can't be raised, binding them reports it.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).ok();
+    let script = automerge_repo::find().filter(|_| !arguments.alone);
+    let mut missing = Vec::new();
+    if script.is_none() {
+        missing.push((Baseline::AutomergeRepo, automerge_repo::NAME.to_owned()));
+    }
+    let directory = arguments.data_directory().join("fleet");
+    let report = Report::new(missing);
+    let mut fleet =
+        Fleet { arguments, parameters, directory, script, report, failures: Vec::new() };
+    for round in 0..parameters.rounds {
+        Box::pin(fleet.round(round)).await;
+    }
+    for row in [rows::IDLE_CLUSTER, rows::IDLE_FORMATION, rows::DOCUMENTS, rows::AGE] {
+        if arguments.wants(row) {
+            eprintln!("{row}");
+            let measured = Box::pin(fleet.measure_once(row)).await;
+            fleet.record_failure(row, measured);
+        }
+    }
+    arguments.remove_temporary_data();
+    fleet.finish()
+}
+
+struct Fleet<'a> {
+    arguments: &'a BenchArguments,
+    parameters: FleetParameters,
+    directory: PathBuf,
+    /// The automerge-repo server, if it is installed.
+    script: Option<PathBuf>,
+    report: Report,
+    failures: Vec<String>,
+}
+
+impl Fleet<'_> {
+    /// Puts the gateway and the baselines under the steady load, one after another.
+    async fn round(&mut self, round: usize) {
+        use rows::{AUTOMERGE_REPO, FAILOVER, FLOOR, LEADER_CPU, LEADER_MEMORY, STEADY};
+        let arguments = self.arguments;
+        let loaded = [STEADY, LEADER_CPU, LEADER_MEMORY, FAILOVER, AUTOMERGE_REPO, FLOOR];
+        if !loaded.iter().any(|row| arguments.wants(row)) {
+            return;
+        }
+        let ours = match self.gateway(round).await {
+            Ok(ours) => ours,
+            Err(error) => return self.record_failure(STEADY, Err(error)),
+        };
+        if arguments.wants(AUTOMERGE_REPO) {
+            let measured = match self.script.clone() {
+                Some(script) => self.automerge_repo(&script, round, ours.clone()).await,
+                None => {
+                    self.report.add(AUTOMERGE_REPO, OURS, round, ours.clone());
+                    Ok(())
+                }
+            };
+            self.record_failure(AUTOMERGE_REPO, measured);
+        }
+        if arguments.wants(FLOOR) {
+            self.print_progress(round, "the floor");
+            let FleetParameters { shape, schedule, .. } = self.parameters;
+            self.report.add(FLOOR, OURS, round, ours);
+            let measured = floor::measure(&self.directory, shape.devices, schedule).await;
+            let measured = measured.map(|floor| self.report.add(FLOOR, "floor", round, floor));
+            self.record_failure(FLOOR, measured);
+        }
+    }
+
+    /// Measures the gateway's rows, and returns its CPU time per change.
+    async fn gateway(&mut self, round: usize) -> anyhow::Result<Sample> {
+        self.print_progress(round, OURS);
+        let FleetParameters { shape, schedule, .. } = self.parameters;
+        let with_failover = self.arguments.wants(rows::FAILOVER);
+        let steady = steady::measure(&self.directory, shape, schedule, with_failover).await?;
+        if round == 0 {
+            let Shape { devices, formations, organizations } = shape;
+            let note = format!(
+                "{devices} devices in {formations} formations of {organizations} organizations write {:.0} \
+                 changes/s",
+                schedule.changes_per_second
+            );
+            self.report.note(rows::STEADY, note);
+        }
+        let cpu = steady.cpu();
+        let lost = steady.failover.as_ref().unwrap_or(&steady.delivery).failed;
+        if lost > 0 {
+            self.failures.push(format!("round {}: {lost} changes never reached a sink", round + 1));
+        }
+        self.report.add(rows::STEADY, OURS, round, steady.delivery);
+        self.report.add(rows::LEADER_CPU, OURS, round, Sample::of(steady.leader_us));
+        self.report.add(rows::LEADER_MEMORY, OURS, round, Sample::of(steady.leader_mib));
+        if let Some(failover) = steady.failover {
+            self.report.add(rows::FAILOVER, OURS, round, failover);
+        }
+        Ok(cpu)
+    }
+
+    /// Measures the baseline. If it can't keep up, both sides are measured again at the fallback rate.
+    async fn automerge_repo(
+        &mut self,
+        script: &Path,
+        round: usize,
+        mut ours: Sample,
+    ) -> anyhow::Result<()> {
+        let FleetParameters { shape, mut schedule, .. } = self.parameters;
+        self.print_progress(round, automerge_repo::NAME);
+        let mut trial = Trial::run(script, &self.directory, shape.devices, schedule).await?;
+        let mut note = format!("round {}: {}", round + 1, trial.describe());
+        if !trial.has_kept_up() && schedule.changes_per_second > FALLBACK_CHANGES_PER_SECOND {
+            drop(trial);
+            schedule.changes_per_second = FALLBACK_CHANGES_PER_SECOND;
+            self.print_progress(round, "both sides again at the fallback rate");
+            ours = steady::measure(&self.directory, shape, schedule, false).await?.cpu();
+            trial = Trial::run(script, &self.directory, shape.devices, schedule).await?;
+            note += &format!(", so both sides were measured at a lower rate: {}", trial.describe());
+        }
+        self.report.note(rows::AUTOMERGE_REPO, note);
+        self.report.add(rows::AUTOMERGE_REPO, OURS, round, ours);
+        self.report.add(rows::AUTOMERGE_REPO, automerge_repo::NAME, round, trial.finish().await?);
+        Ok(())
+    }
+
+    /// Measures one of the rows that have no rounds.
+    async fn measure_once(&mut self, row: &'static str) -> anyhow::Result<()> {
+        let FleetParameters { shape, schedule, documents, age, rest, .. } = self.parameters;
+        let directory = &self.directory;
+        let (sample, note) = match row {
+            rows::IDLE_CLUSTER => {
+                let sample = footprint::idle_cluster(directory, rest, schedule.window).await?;
+                (Some(sample), None)
+            }
+            rows::IDLE_FORMATION => {
+                let (sample, note) =
+                    footprint::idle_formation(directory, shape.formations, rest).await?;
+                (Some(sample), Some(note))
+            }
+            rows::DOCUMENTS => {
+                let (sample, note) = footprint::with_documents(directory, shape, documents).await?;
+                (Some(sample), Some(note))
+            }
+            _ => {
+                let measured = age::measure(directory, age, rest).await?;
+                self.report.add(row, "first updates", 0, Sample::of(measured.first_us));
+                self.report.note(row, format!("{} earlier updates", age.history));
+                (measured.last_us.clone().ok().map(Sample::of), measured.last_us.err())
+            }
+        };
+        sample.into_iter().for_each(|sample| self.report.add(row, OURS, 0, sample));
+        note.into_iter().for_each(|note| self.report.note(row, note));
+        Ok(())
+    }
+
+    fn print_progress(&self, round: usize, what: &str) {
+        eprintln!("round {} of {}: {what}", round + 1, self.parameters.rounds);
+    }
+
+    fn record_failure(&mut self, row: &str, measured: anyhow::Result<()>) {
+        if let Err(error) = measured {
+            eprintln!("{row} failed: {error:#}");
+            self.failures.push(format!("{row}: {error:#}"));
+        }
+    }
+
+    fn finish(self) -> anyhow::Result<()> {
+        let Self { arguments, parameters, script, report, failures, .. } = self;
+        let run = Run {
+            commit: arguments.commit.clone(),
+            machine: Machine::this(),
+            opponents: script.iter().map(|_| automerge_repo::NAME.to_owned()).collect(),
+            rounds: parameters.rounds as u32,
+            seconds: parameters.schedule.window.as_secs_f64(),
+            quick: arguments.quick,
+            rows: report.outcomes(&rows::ROWS, |name| arguments.wants(name)),
+            failures,
+        };
+        table::print(&run);
+        if let Some(file) = &arguments.json {
+            run::write_json(file, &run)?;
+        }
+        if let Some(directory) = &arguments.docs {
+            run::write_json(&directory.join("fleet.json"), &run)?;
+            table::write_readme(&directory.join("fleet.md"), &run)?;
+        }
+        let Run { failures, .. } = run;
+        ensure!(
+            failures.is_empty(),
+            "{} measurements failed:\n{}",
+            failures.len(),
+            failures.join("\n")
+        );
+        Ok(())
+    }
+}
