@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::{Actor, Envelope};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::backup::SnapshotError;
 use crate::error::{
@@ -70,6 +71,12 @@ impl Handle {
         timeout: Duration,
     ) -> Result<Committed, ProposeError> {
         self.parts.proposals().propose_leader_work(envelope, timeout).await
+    }
+
+    /// Returns when to propose leader work that can wait, so that it shares a Raft round with other such work.
+    /// The time is now unless the load is sustained, and at most 50 ms away.
+    pub fn join_group_commit(&self) -> Instant {
+        self.parts.writes.group_commits.join(Instant::now())
     }
 
     /// Returns a view of the state that is as fresh as `consistency` requires.
@@ -332,5 +339,11 @@ impl Handle {
     /// Dropping the future discards the responses; a handler that has already started runs to completion.
     pub async fn query_members(&self, query: &str, timeout: Duration) -> Vec<MemberResponse> {
         self.parts.peer_queries.query_all(&self.parts.core, query, timeout).await
+    }
+
+    /// Like [`Handle::query_members`], but queries only the node that this node considers the leader. Returns
+    /// `None` if there is no such node or it doesn't respond.
+    pub async fn query_leader(&self, query: &str, timeout: Duration) -> Option<String> {
+        self.parts.peer_queries.query_leader(&self.parts.core, query, timeout).await
     }
 }

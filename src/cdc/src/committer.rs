@@ -1,4 +1,4 @@
-//! Commits the cursors of all sinks in one command, at most every 100 ms.
+//! Commits the cursors of all sinks in one command, about every 100 ms, as part of a group commit.
 //!
 //! Workers submit their latest progress, which replaces any pending submission for the same sink. A failed
 //! commit is retried with the latest progress at that time. Cursors only move forward, so applying an old
@@ -93,10 +93,8 @@ pub(crate) async fn run<J: Journal>(
 ) {
     let mut failures = 0;
     while !fenced.is_cancelled() {
-        let is_last = closing.is_cancelled();
-        let advances = pending.take();
-        if advances.is_empty() {
-            if is_last {
+        if pending.is_empty() {
+            if closing.is_cancelled() {
                 return;
             }
             tokio::select! {
@@ -105,11 +103,17 @@ pub(crate) async fn run<J: Journal>(
             }
             continue;
         }
+        let started = Instant::now();
+        let starts_at = journal.join_group_commit();
+        if starts_at > Instant::now() {
+            closing.run_until_cancelled(tokio::time::sleep_until(starts_at)).await;
+        }
+        let is_last = closing.is_cancelled();
+        let advances = pending.take();
         #[cfg(feature = "mutants")]
         if is_injected(Bug::CursorNotReplicated) {
             continue;
         }
-        let started = Instant::now();
         let delay = match journal.commit(advances.clone()).await {
             Ok(()) => {
                 failures = 0;

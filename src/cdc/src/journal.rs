@@ -25,6 +25,7 @@ use sha2::{Digest, Sha256};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::task::JoinError;
+use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 /// Maximum number of events per journal read. The next read continues after them.
@@ -171,6 +172,9 @@ pub(crate) trait Journal: Send + Sync + 'static {
         update: SinkUpdate,
     ) -> impl Future<Output = Result<(), WorkError>> + Send;
 
+    /// Returns when to commit cursors, so that they share a Raft round with the observer's events.
+    fn join_group_commit(&self) -> Instant;
+
     /// Moves cursors forward.
     fn commit(
         &self,
@@ -303,6 +307,10 @@ impl Journal for ReplicatedJournal {
     fn supports_dead_letters(&self) -> Result<bool, ReadError> {
         let settings = query::settings(&self.work.handle.local_view())?;
         Ok(settings.is_some_and(|settings| settings.version >= DELIVERY_FROM))
+    }
+
+    fn join_group_commit(&self) -> Instant {
+        self.work.handle.join_group_commit()
     }
 
     fn supports_repairs(&self) -> bool {

@@ -3,6 +3,7 @@
 
 pub(crate) mod fairness;
 pub(super) mod forward;
+mod group_commit;
 mod lane;
 pub(super) mod streams;
 
@@ -29,6 +30,7 @@ use crate::health::AlarmCode;
 use crate::request::Committed;
 use fairness::{FairPermits, WriteCounts, organization};
 use forward::Forwarder;
+use group_commit::GroupCommits;
 use lane::{Attempt, ProposalLane};
 
 /// Maximum number of in-flight leader work proposals. These permits are separate, so that clients can't
@@ -44,6 +46,7 @@ pub(crate) struct WriteQueues {
     permits: FairPermits,
     pub(crate) apply_lag_max: u64,
     leader_proposals: Semaphore,
+    pub(crate) group_commits: GroupCommits,
 }
 
 impl WriteQueues {
@@ -59,6 +62,7 @@ impl WriteQueues {
             permits: FairPermits::new(limits),
             apply_lag_max: limits.apply_lag_max,
             leader_proposals: Semaphore::new(LEADER_PROPOSALS_MAX),
+            group_commits: GroupCommits::default(),
         }
     }
 

@@ -315,6 +315,10 @@ impl Journal for MemoryJournal {
         Ok(self.state.lock().unwrap().supports_dead_letters)
     }
 
+    fn join_group_commit(&self) -> tokio::time::Instant {
+        tokio::time::Instant::now()
+    }
+
     fn supports_repairs(&self) -> bool {
         true
     }

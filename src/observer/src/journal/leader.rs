@@ -10,6 +10,7 @@ use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{Divergence, Document, Peer, Revocation, Sink};
 use peat_gateway_state::space::{ReadError, Reader, Space};
 use peat_gateway_state::{Actor, Command, Outcome, keys, query};
+use tokio::time::Instant;
 
 use super::Journal;
 use super::admission_status::{self, AdmissionStatus};
@@ -37,6 +38,10 @@ impl Journal for LeaderJournal {
 
     fn version(&self) -> u16 {
         self.work.handle.cluster_version()
+    }
+
+    fn join_group_commit(&self) -> Instant {
+        self.work.handle.join_group_commit()
     }
 
     async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {

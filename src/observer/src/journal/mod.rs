@@ -15,6 +15,7 @@ use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{Document, Peer, Revocation};
 use peat_gateway_state::space::ReadError;
 use peat_gateway_state::{Actor, Command, Outcome};
+use tokio::time::Instant;
 
 use crate::document::stored::StoredDocument;
 use admission_status::AdmissionStatus;
@@ -33,6 +34,9 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
 
     /// Returns the cluster version.
     fn version(&self) -> u16;
+
+    /// Returns when to propose events, so that they share a Raft round with other organizations' events.
+    fn join_group_commit(&self) -> Instant;
 
     /// Proposes a command as a leader task. See [`ProposeError`] for the meaning of each failure.
     fn propose(

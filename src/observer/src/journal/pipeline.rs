@@ -9,7 +9,7 @@
 //!
 //! Having only one proposal in flight preserves order without sequence numbers: an event's ancestors are
 //! either already committed or earlier in the same command. Items that queue up in the meantime go into the
-//! next proposal, so batches grow with the load and no timer is needed.
+//! next proposal. A proposal that isn't full also waits for the node's next group commit (ADR 0046).
 
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_state::command::{
@@ -19,6 +19,7 @@ use peat_gateway_state::ids::{AppId, DocumentKey, PublicKey};
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Command, Outcome, Rejection, codec};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::Journal;
@@ -32,8 +33,9 @@ pub(crate) const ITEM_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of items queued for the pipeline. At the limit, formations block, which applies
 /// backpressure to their devices.
 pub(crate) const QUEUE_ITEMS_MAX: usize = 64;
-/// Maximum number of notices queued for a formation. At the limit, the pipeline blocks.
-pub(crate) const NOTICES_MAX: usize = 64;
+/// Maximum number of notices queued for a formation: two for each item in the queue and in one command. A formation
+/// reads its notices before it submits more, so one that is busy with an expensive document never blocks the pipeline.
+pub(crate) const NOTICES_MAX: usize = 2 * (QUEUE_ITEMS_MAX + ITEM_EVENTS_MAX);
 
 /// Consecutive events of one document: the pipeline's unit of work.
 #[derive(Clone, Debug)]
@@ -108,34 +110,43 @@ pub(crate) async fn run<J: Journal>(
     shutdown: CancellationToken,
 ) -> Result<(), RestartRequired> {
     let pipeline = Pipeline { proposer };
-    loop {
-        let first = tokio::select! {
-            () = shutdown.cancelled() => return Ok(()),
-            job = queue.recv() => match job { Some(job) => job, None => return Ok(()) },
-        };
-        let group = group(first, &mut queue);
-        tokio::select! {
-            // A batch may be in flight; the next observation rebuilds from the committed state.
-            () = shutdown.cancelled() => return Ok(()),
-            settled = pipeline.settle(group) => settled?,
+    let work = async {
+        while let Some(first) = queue.recv().await {
+            let starts_at = pipeline.proposer.journal.join_group_commit();
+            pipeline.settle(group(first, &mut queue, starts_at).await).await?;
         }
-    }
+        Ok(())
+    };
+    // A batch may be in flight at shutdown; the next observation rebuilds from the committed state.
+    shutdown.run_until_cancelled(work).await.unwrap_or(Ok(()))
 }
 
-/// Adds queued jobs to the first job, within one command's bounds.
-fn group(first: Job, queue: &mut mpsc::Receiver<Job>) -> Vec<Job> {
+/// Adds the jobs that are queued by `starts_at` to the first job. Returns earlier if they fill a command.
+async fn group(first: Job, queue: &mut mpsc::Receiver<Job>, starts_at: Instant) -> Vec<Job> {
     let mut bytes = first.item.bytes;
     let mut events = first.item.events.len();
     let mut group = vec![first];
     // An item that would exceed the limits can't be put back, so the group leaves room for a whole item.
     // The group fills at most half of an envelope, and its last item fits in the other half or is staged.
     while bytes < ITEM_BYTES_MAX / 2 && events < ITEM_EVENTS_MAX {
-        let Ok(job) = queue.try_recv() else { break };
+        let Some(job) = receive_until(queue, starts_at).await else { break };
         bytes += job.item.bytes.min(ITEM_BYTES_MAX);
         events += job.item.events.len();
         group.push(job);
     }
     group
+}
+
+/// Returns a job that is queued now, or by `deadline`.
+async fn receive_until(queue: &mut mpsc::Receiver<Job>, deadline: Instant) -> Option<Job> {
+    // A timer rounds up to the next millisecond, even if its deadline has passed.
+    if deadline <= Instant::now() {
+        return queue.try_recv().ok();
+    }
+    tokio::select! {
+        job = queue.recv() => job,
+        () = sleep_until(deadline) => queue.try_recv().ok(),
+    }
 }
 
 struct Pipeline<J> {

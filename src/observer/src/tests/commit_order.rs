@@ -16,7 +16,7 @@ use crate::document::replica::materialize;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::journal::compaction;
-use crate::journal::pipeline::Notice;
+use crate::journal::pipeline::{ITEM_EVENTS_MAX, Notice, QUEUE_ITEMS_MAX};
 
 #[tokio::test]
 async fn no_reply_is_sent_while_the_commit_is_pending() {
@@ -186,6 +186,18 @@ async fn deleted_history_ignores_late_changes_and_its_tombstone_is_journaled_onc
     drop(stored);
     harness.observation.take(LINK, tombstone(), Instant::now()).unwrap();
     assert!(!harness.observation.has_items());
+}
+
+#[tokio::test]
+async fn formation_that_reads_no_notices_does_not_stall_the_pipeline() {
+    let mut harness = Harness::new();
+    let submitting = async {
+        for number in 0..QUEUE_ITEMS_MAX + ITEM_EVENTS_MAX {
+            harness.push(&format!("docs:{number}"), &written(1));
+            harness.submit().await;
+        }
+    };
+    timeout(WAIT_TIMEOUT, submitting).await.expect("the pipeline keeps taking items");
 }
 
 #[tokio::test]

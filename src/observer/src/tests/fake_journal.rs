@@ -203,6 +203,10 @@ impl Journal for FakeJournal {
         VERSION
     }
 
+    fn join_group_commit(&self) -> tokio::time::Instant {
+        tokio::time::Instant::now()
+    }
+
     async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
         let mut mode = self.mode.subscribe();
         mode.wait_for(|mode| *mode != Mode::Blocks).await.expect("the journal is still alive");

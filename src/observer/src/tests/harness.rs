@@ -63,7 +63,7 @@ impl Harness {
         observation.connect(LINK, device(1));
         let proposer = Proposer { org, journal: journal.clone(), metrics };
         let (jobs, queue) = mpsc::channel(64);
-        let (notices, notices_in) = mpsc::channel(64);
+        let (notices, notices_in) = mpsc::channel(pipeline::NOTICES_MAX);
         let pipeline =
             tokio::spawn(pipeline::run(proposer.clone(), queue, CancellationToken::new()));
         Self { journal, observation, jobs, notices, notices_in, pipeline, proposer }
