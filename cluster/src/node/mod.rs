@@ -38,6 +38,7 @@ pub(crate) mod status;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod ticks;
 mod transfer;
 mod versions;
 pub(crate) mod write;
@@ -66,8 +67,6 @@ const LISTENER_TIMEOUT: Duration = Duration::from_secs(2);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long [`Node::abandon`] waits for Raft to shut down.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often [`Node::failed`] checks that Raft is still running.
-const CONSENSUS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a stopping node keeps working on forwarded proposals. The forwarding node reports an
 /// unknown outcome for each proposal that has no response by then.
 const FORWARDED_TIMEOUT: Duration = Duration::from_secs(5);
@@ -96,6 +95,8 @@ impl Node {
     pub async fn failed(&mut self) -> String {
         let mut storage = self.parts.core.store.failure();
         let consensus = self.parts.core.raft.metrics();
+        let mut server = self.parts.core.raft.server_metrics();
+        let mut has_stopped = false;
         let mut departure = self.parts.exit.subscribe();
         loop {
             if let Some(reason) = storage.borrow_and_update().clone() {
@@ -111,12 +112,15 @@ impl Node {
             if let Err(fatal) = running {
                 return format!("consensus stopped: {fatal}");
             }
-            // Raft updates its metrics several times per write, so they are polled to avoid needless
-            // wakeups. A closed channel disables only its own branch.
+            if has_stopped {
+                return "consensus stopped without reporting a reason".to_owned();
+            }
+            // Raft's full metrics change several times per write. Its server metrics rarely change, and their
+            // channel closes when Raft stops. Any other closed channel disables only its own branch.
             tokio::select! {
                 Ok(()) = storage.changed() => {}
                 Ok(()) = self.bootstrap_failure.changed() => {}
-                () = tokio::time::sleep(CONSENSUS_POLL_INTERVAL) => {}
+                changed = server.changed() => has_stopped = changed.is_err(),
                 Ok(()) = departure.changed() => {}
             }
         }

@@ -22,7 +22,7 @@ use super::request::ChangeResult;
 use crate::membership::CAUGHT_UP_ENTRIES_MAX;
 use crate::status::Leadership;
 
-/// How often the leader checks for unfinished changes and for learners to promote.
+/// How often the leader checks for unfinished changes and for learners to promote, while there are any.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// Delay after a failed attempt.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -37,7 +37,11 @@ type CaughtUp = BTreeMap<u64, Instant>;
 /// Reconciles the membership whenever this node is the leader, until `shutdown`.
 pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
     let mut caught_up = CaughtUp::new();
+    let mut metrics = members.core.raft.server_metrics();
+    let mut applied = members.core.store.applied();
     loop {
+        metrics.borrow_and_update();
+        applied.mark_unchanged();
         let delay = match members.reconcile(&mut caught_up).await {
             Ok(()) => INTERVAL,
             Err(result) => {
@@ -45,6 +49,14 @@ pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
                 RETRY_DELAY
             }
         };
+        if members.is_settled() {
+            caught_up.clear();
+            tokio::select! {
+                () = shutdown.cancelled() => return,
+                changed = metrics.changed() => if changed.is_err() { return },
+                changed = applied.changed() => if changed.is_err() { return },
+            }
+        }
         tokio::select! {
             () = shutdown.cancelled() => return,
             () = tokio::time::sleep(delay) => {}
@@ -53,6 +65,20 @@ pub(crate) async fn run(members: Members<'_>, shutdown: CancellationToken) {
 }
 
 impl Members<'_> {
+    /// Whether there is nothing to reconcile until Raft's server metrics or the applied state change.
+    fn is_settled(&self) -> bool {
+        if self.core.leader() != Some(self.core.node_id()) {
+            return true;
+        }
+        let stored = self.core.membership();
+        let membership = stored.membership();
+        let is_member = |node: NodeId| membership.get_node(&node.0).is_some();
+        membership.get_joint_config().len() == 1
+            && membership.learner_ids().next().is_none()
+            && query::removed_nodes(&self.core.store.view())
+                .is_ok_and(|removed| !removed.iter().any(|node| is_member(node.node)))
+    }
+
     async fn reconcile(&self, caught_up: &mut CaughtUp) -> Result<(), ChangeResult> {
         if !matches!(*self.core.leadership.borrow(), Leadership::Leader { .. }) {
             caught_up.clear();

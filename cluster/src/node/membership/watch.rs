@@ -10,15 +10,17 @@ use tokio_util::sync::CancellationToken;
 use crate::node::core::Core;
 use crate::transport::admission::Retired;
 
-/// How often the applied state is polled. A new membership is noticed immediately.
+/// Minimum interval between checks of the applied state. A new membership is noticed immediately.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Tracks the membership and the removed nodes until `shutdown`.
 pub(crate) async fn run(core: &Core, retired: &Retired, shutdown: CancellationToken) {
     let mut metrics = core.raft.server_metrics();
+    let mut applied = core.store.applied();
     let mut seen = None;
     loop {
         metrics.borrow_and_update();
+        applied.mark_unchanged();
         let configuration = core.store.changes().borrow().configuration;
         let now =
             (configuration, *core.membership().log_id(), core.store.view().membership_index());
@@ -26,10 +28,14 @@ pub(crate) async fn run(core: &Core, retired: &Retired, shutdown: CancellationTo
             follow_membership(core, retired);
             seen = Some(now);
         }
+        let state_changed = async {
+            applied.changed().await.ok();
+            tokio::time::sleep(INTERVAL).await;
+        };
         tokio::select! {
             () = shutdown.cancelled() => return,
             changed = metrics.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(INTERVAL) => {}
+            () = state_changed => {}
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::health::AlarmCode;
 use crate::node::core::{Core, SharedCore};
 use crate::node::transfer::stop_leading;
 
-/// Number of times that the flusher is checked per stall limit.
+/// Number of times that the flusher is checked per stall limit while the alarm is raised.
 const POLLS_PER_LIMIT: u32 = 8;
 /// Minimum interval between checks.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
@@ -30,10 +30,11 @@ const RECOVERY: Duration = Duration::from_secs(1);
 
 /// Keeps `disk_stalled` raised while syncs take `limit` or longer, until `shutdown`.
 pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: CancellationToken) {
-    let delay = (limit / POLLS_PER_LIMIT).max(POLL_INTERVAL_MIN);
+    let interval = (limit / POLLS_PER_LIMIT).max(POLL_INTERVAL_MIN);
     let mut last_slow: Option<Instant> = None;
     loop {
-        let slow = core.store.syncs().in_flight().filter(|elapsed| *elapsed >= limit);
+        let in_flight = core.store.syncs().in_flight();
+        let slow = in_flight.filter(|elapsed| *elapsed >= limit);
         match (slow, last_slow) {
             (Some(elapsed), before) => {
                 if before.is_none() {
@@ -51,6 +52,11 @@ pub(crate) async fn run(core: &SharedCore, limit: Duration, shutdown: Cancellati
             }
             (None, _) => {}
         }
+        // No sync can reach the limit before the one in flight does, or one that starts now.
+        let delay = match last_slow {
+            None => limit.saturating_sub(in_flight.unwrap_or_default()).max(interval),
+            Some(_) => interval,
+        };
         tokio::select! {
             () = shutdown.cancelled() => return,
             () = tokio::time::sleep(delay) => {}

@@ -1,0 +1,63 @@
+//! An idle cluster pauses Raft's ticks, and resumes them when its leader stops sending heartbeats.
+
+use std::time::{Duration, Instant};
+
+use crate::support::api::Api;
+use crate::support::cluster::{Cluster, NodeProcess};
+use crate::support::{self, wait_for};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The interval between openraft's ticks at the default heartbeat interval.
+const TICK_INTERVAL: Duration = Duration::from_millis(20);
+/// Number of the leader's ticks over which the rates are compared.
+const LEADER_TICKS: usize = 10;
+
+fn ticks(node: &NodeProcess) -> usize {
+    std::fs::read_to_string(&node.log).unwrap_or_default().matches("Tick sent").count()
+}
+
+/// Succeeds if the followers don't tick, and the leader ticks at no more than half the unpaused rate.
+async fn check_ticks_are_paused(cluster: &Cluster) -> Result<usize, String> {
+    let leader = cluster.leader().await;
+    let started = Instant::now();
+    let before: Vec<usize> = cluster.nodes.iter().map(ticks).collect();
+    let since = |node: usize| ticks(&cluster.nodes[node]) - before[node];
+    // Ends after ticks of any node, because leadership may move in the meantime.
+    let counts = wait_for("ticks", TIMEOUT, || async {
+        let counts: Vec<usize> = (0..before.len()).map(since).collect();
+        if counts.iter().sum::<usize>() >= LEADER_TICKS { Ok(counts) } else { Err(counts) }
+    })
+    .await;
+    let unpaused = started.elapsed().div_duration_f64(TICK_INTERVAL);
+    if counts[leader] == counts.iter().sum::<usize>() && counts[leader] as f64 <= unpaused / 2.0 {
+        return Ok(leader);
+    }
+    Err(format!("{counts:?} ticks of {unpaused:.0}, with the leader at {leader}"))
+}
+
+#[test]
+fn ticks_pause_between_heartbeats_and_resume_when_the_leader_is_silent() {
+    let _exclusive = support::exclusive();
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(3);
+        cluster.relax_timeouts();
+        cluster.set("PEAT_LOG", "info,openraft=error,openraft::core::tick=debug");
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let leader = wait_for("paused ticks", TIMEOUT, || check_ticks_are_paused(&cluster)).await;
+
+        // A frozen leader keeps its connections open, so only a tick can start an election.
+        cluster.nodes[leader].freeze();
+        let others = cluster.nodes.iter().enumerate().filter(|(node, _)| *node != leader);
+        let others = Api::new(others.map(|(_, node)| node.url()).collect());
+        let frozen = cluster.nodes[leader].url();
+        wait_for("another leader", TIMEOUT, || async {
+            let status = others.get_json("/cluster").await?;
+            let mut nodes = status["nodes"].as_array().into_iter().flatten();
+            let has_successor =
+                nodes.any(|node| node["role"] == "leader" && node["address"] != frozen);
+            if has_successor { Ok(()) } else { Err(status.to_string()) }
+        })
+        .await;
+    });
+}
