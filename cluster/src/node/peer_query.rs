@@ -61,6 +61,20 @@ impl PeerQueries {
         join_all(queries).await
     }
 
+    /// Returns `None` if no leader is known or the leader doesn't respond.
+    pub(crate) async fn query_leader(
+        &self,
+        core: &Core,
+        query: &str,
+        timeout: Duration,
+    ) -> Option<String> {
+        let leader = core.leader()?.0;
+        let membership = core.membership();
+        let address = &membership.membership().get_node(&leader)?.peer_address;
+        let call = self.query_member(core, leader, address, query.to_owned());
+        tokio::time::timeout(timeout, call).await.ok()?.ok()
+    }
+
     async fn query_member(
         &self,
         core: &Core,

@@ -116,6 +116,19 @@ pub trait Cluster: Send + Sync + 'static {
         std::future::ready(Vec::new()).boxed()
     }
 
+    /// Queries the leader for its local state. Returns `None` if no leader is known or it doesn't respond.
+    fn query_leader<'a>(
+        &'a self,
+        query: &'a str,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<String>> {
+        let leader = self.leader();
+        let of_leader = move |members: Vec<MemberResponse>| {
+            members.into_iter().find(|member| Some(member.node_id) == leader)?.answer.ok()
+        };
+        self.survey(query, timeout).map(of_leader).boxed()
+    }
+
     /// Returns the ID of the node that the service runs on.
     fn node_id(&self) -> NodeId;
 
@@ -246,6 +259,14 @@ impl Cluster for Handle {
         timeout: Duration,
     ) -> BoxFuture<'a, Vec<MemberResponse>> {
         Handle::query_members(self, query, timeout).boxed()
+    }
+
+    fn query_leader<'a>(
+        &'a self,
+        query: &'a str,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Option<String>> {
+        Handle::query_leader(self, query, timeout).boxed()
     }
 
     fn node_id(&self) -> NodeId {

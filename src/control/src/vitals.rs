@@ -92,6 +92,12 @@ impl Nodes {
         self.query_all(query).await
     }
 
+    /// Queries only the leader. Returns `None` if there is no valid response.
+    pub(super) async fn query_leader<T: DeserializeOwned>(&self, query: MemberQuery) -> Option<T> {
+        let query = serde_json::to_string(&query).ok()?;
+        serde_json::from_str(&self.cluster.query_leader(&query, RESPONSE_TIMEOUT).await?).ok()
+    }
+
     /// Queries all members and returns their responses, sorted by member name.
     pub(super) async fn query_all<T: DeserializeOwned>(
         &self,
