@@ -8,9 +8,9 @@ use peat_gateway_mesh::announcement;
 use peat_gateway_mesh::frame::Frame;
 use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval};
 
 use super::links::Roster;
+use super::rounds::Rounds;
 use crate::journal::Journal;
 use crate::journal::proposer::{RestartRequired, blocking};
 use crate::link::access::Access;
@@ -59,11 +59,15 @@ impl<J: Journal> Membership<J> {
         Self { journal, formation_id, access, peer_errors, roster, detector, revocations }
     }
 
-    /// Checks the links periodically. Returns only if the committed state can't be read.
+    /// Checks the links periodically while there are any. Returns only if the committed state can't be read.
     pub(super) async fn enforce(mut self) -> RestartRequired {
-        let mut checks = interval(ACCESS_INTERVAL);
-        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut checks = Rounds::new(ACCESS_INTERVAL);
         loop {
+            if self.roster.borrow().is_empty() {
+                // The roster closes only when the formation stops, which also drops this future.
+                self.roster.wait_for(|links| !links.is_empty()).await.ok();
+                checks.resume();
+            }
             checks.tick().await;
             let links = self.roster.borrow().clone();
             if let Err(error) = self.check_access(&links).await {

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use peat_gateway_state::ids::{AppId, PublicKey};
 use peat_gateway_state::space::ReadError;
 use tokio::sync::mpsc;
-use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::context::FormationContext;
 use super::frames::{drop_superseded_snapshots, observe};
 use super::links::{DueProbes, Links};
+use super::rounds::Rounds;
 use crate::journal::Journal;
 use crate::journal::compaction::Growth;
 use crate::journal::pipeline::{Job, NOTICES_MAX, Notice};
@@ -47,7 +47,7 @@ pub(super) struct ObservationTask<J> {
     /// Attached to each job, so that the pipeline can send notices about it.
     notify: mpsc::Sender<Notice>,
     notices: mpsc::Receiver<Notice>,
-    rounds: Interval,
+    rounds: Rounds,
 }
 
 impl<J: Journal> ObservationTask<J> {
@@ -62,8 +62,6 @@ impl<J: Journal> ObservationTask<J> {
         let observation =
             Observation::new(proposer.org, app.clone(), proposer.journal, proposer.metrics);
         let (notify, notices) = mpsc::channel(NOTICES_MAX);
-        let mut rounds = interval(MONITOR_INTERVAL);
-        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Box::new(Self {
             context,
             app,
@@ -74,7 +72,7 @@ impl<J: Journal> ObservationTask<J> {
             growth: Growth::default(),
             notify,
             notices,
-            rounds,
+            rounds: Rounds::new(MONITOR_INTERVAL),
         })
     }
 
@@ -98,7 +96,7 @@ impl<J: Journal> ObservationTask<J> {
             let has_room = self.observation.has_room();
             let deferred_until = self.observation.deferred_until().filter(|_| has_room);
             // Notices have priority: they free the capacity that arrivals wait for, and the pipeline blocks
-            // until they are received.
+            // if too many are unread.
             tokio::select! {
                 biased;
                 () = self.context.shutdown.cancelled() => return None,
@@ -110,7 +108,7 @@ impl<J: Journal> ObservationTask<J> {
                         permit.send(Job { item, notices: self.notify.clone() });
                     }
                 }
-                _ = self.rounds.tick() => {
+                () = self.rounds.tick(), if self.links.needs_monitoring() => {
                     if let Some(probes) = self.links.run_monitors(&mut self.observation) {
                         return Some(Work::Probes(probes));
                     }
@@ -163,6 +161,9 @@ impl<J: Journal> ObservationTask<J> {
             match arrival {
                 Arrival::Connected { link, peer, handle, monitor } => {
                     self.observation.connect(link, PublicKey(*handle.id.as_bytes()));
+                    if !self.links.needs_monitoring() {
+                        self.rounds.resume();
+                    }
                     self.links.add(link, peer, *handle, *monitor);
                 }
                 Arrival::Closed { .. } if !frames.is_empty() => {
