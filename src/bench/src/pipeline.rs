@@ -235,14 +235,23 @@ pub(super) async fn prepare_organization(
     credentials(nodes, &format!("/orgs/{org}/formations/field")).await
 }
 
-/// Returns the credentials of the formation at this path.
+/// Returns the credentials of the formation at this path, retrying while the cluster is unavailable.
 ///
 /// # Errors
 /// The gateway rejects the request.
-pub(super) async fn credentials(nodes: &Cluster, formation: &str) -> anyhow::Result<Credentials> {
-    let mut connection = Connection::open(&nodes.hosts[0]).await?;
-    let status = connection.send("GET", &format!("{formation}/credentials"), "").await?;
-    let response: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
+pub(super) async fn credentials(
+    nodes: &mut Cluster,
+    formation: &str,
+) -> anyhow::Result<Credentials> {
+    let (host, path) = (&nodes.hosts[0], format!("{formation}/credentials"));
+    let (status, response) =
+        wait_until(&mut nodes.servers, "a formation's credentials", || async {
+            let mut connection = Connection::open(host).await.ok()?;
+            let status = connection.send("GET", &path, "").await.ok()?;
+            let response: Value = serde_json::from_slice(connection.body()).unwrap_or_default();
+            (!matches!(status, 429 | 503 | 504)).then_some((status, response))
+        })
+        .await?;
     let Some(text) = response["credentials"].as_str().filter(|_| status == 200) else {
         bail!("reading the formation's credentials returned {status}");
     };

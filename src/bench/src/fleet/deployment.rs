@@ -49,7 +49,7 @@ impl Deployment {
             let peers: Vec<String> = endpoints.iter().map(quic::address).collect();
             let organization = formation % shape.organizations;
             let path = create_formation(&mut cluster, organization, formation, &peers).await?;
-            let credentials = pipeline::credentials(&cluster, &path).await?;
+            let credentials = pipeline::credentials(&mut cluster, &path).await?;
             let key =
                 FormationKey::from_secret(credentials.mesh_name(), credentials.formation_secret())?;
             for endpoint in &endpoints {
