@@ -2,3 +2,16 @@
 // an arena for each thread, most of which never goes back. `malloc` itself stays the system's, because libraries that
 // are loaded before `main` may need it before mimalloc is ready.
 #include <mimalloc-new-delete.h>
+
+#ifdef __linux__
+#include <sys/prctl.h>
+
+// With transparent huge pages, touching one byte makes 2 MiB resident, and the kernel refills freed ranges to form new
+// huge pages. Resident memory would not follow the memory budget (ADR 0047). `MIMALLOC_ALLOW_THP=1` enables them.
+__attribute__((constructor)) static void disable_transparent_huge_pages() {
+  mi_option_set_default(mi_option_allow_thp, 0);
+  if (!mi_option_is_enabled(mi_option_allow_thp)) {
+    prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
+  }
+}
+#endif

@@ -1,12 +1,15 @@
 //! The binary's entry point.
 
+mod allocator;
+
 use std::process::ExitCode;
 
 /// Requests, frames and rows cause many small allocations across threads. Under load, the system allocator
 /// used a seventh of the CPU time.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
+    allocator::start_purging();
     peat_gateway::cli::main()
 }
