@@ -18,6 +18,7 @@ mod keyring;
 mod leader_tasks;
 mod leadership;
 mod leadership_error;
+mod memory;
 mod metrics;
 mod open_files;
 mod peer_queries;
@@ -362,6 +363,7 @@ fn observer(
 ) -> Result<observer::Observer, ServeError> {
     let metrics = observer::Metrics::register(registry)
         .map_err(|error| ServeError::Failed(error.to_string()))?;
+    memory::set_budget(config, &metrics.memory);
     Ok(observer::Observer {
         node_name: config.mesh.node_name.clone(),
         troubles: observer::PeerErrors::new(notices, metrics.nodes_refused.clone()),

@@ -3,6 +3,7 @@
 use prometheus::{IntCounter, IntGauge, Registry};
 
 use super::gaps::Gaps;
+use super::memory::MemoryBudget;
 
 /// The `peat_mesh_*` counters and gauges. Registered once per process, across changes of leader.
 /// Cheap to clone.
@@ -42,6 +43,8 @@ pub struct Metrics {
     pub journal_waits: IntCounter,
     /// The input that was skipped, from which each formation's completeness is derived.
     pub gaps: Gaps,
+    /// The memory that all formations share, and its use.
+    pub memory: MemoryBudget,
 }
 
 impl Metrics {
@@ -62,6 +65,7 @@ impl Metrics {
         };
         Ok(Self {
             gaps: Gaps::default(),
+            memory: MemoryBudget::register(registry)?,
             frames: counter("peat_mesh_frames_total", "Frames received from devices.")?,
             frames_ignored: counter(
                 "peat_mesh_frames_ignored_total",

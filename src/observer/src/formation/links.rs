@@ -91,6 +91,11 @@ impl Links {
         self.roster.subscribe()
     }
 
+    /// Whether [`Links::run_monitors`] has work: a link is open, or a closed link's lag is still reported.
+    pub(super) fn needs_monitoring(&self) -> bool {
+        !self.open.is_empty() || self.behind > 0
+    }
+
     /// Adds an authenticated link.
     pub(crate) fn add(
         &mut self,
@@ -147,6 +152,7 @@ impl Links {
         &mut self,
         observation: &mut Observation<J>,
     ) -> Option<DueProbes> {
+        observation.trim_exchanges(Instant::now());
         let take_expired_holds = observation.take_expired_holds(Instant::now());
         let mut due = DueProbes::default();
         let now = tokio::time::Instant::now();

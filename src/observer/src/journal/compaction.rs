@@ -1,6 +1,7 @@
 //! Compacts a document's changes into one saved form. Runs in the background, one document at a time.
 
 use std::collections::HashMap;
+use std::hash::BuildHasher as _;
 
 use peat_gateway_state::command::{CompactDocument, STAGED_BYTES_MAX, SavedForm};
 use peat_gateway_state::ids::{AppId, DocumentKey};
@@ -26,7 +27,8 @@ const COUNTED_MAX: usize = 10_000;
 /// Tracks document growth, so that only likely candidates for compaction are loaded.
 #[derive(Default)]
 pub(crate) struct Growth {
-    counts: HashMap<DocumentKey, (usize, usize)>,
+    /// Events and bytes by the hash of the key, to save memory. A collision only causes an early check.
+    counts: HashMap<u64, (u32, u32)>,
 }
 
 impl Growth {
@@ -35,12 +37,14 @@ impl Growth {
         if self.counts.len() >= COUNTED_MAX {
             self.counts.clear();
         }
-        let count = self.counts.entry(document.clone()).or_default();
-        count.0 += events;
-        count.1 += bytes;
-        let due = count.0 > CHANGES_MAX || count.1 > CHANGE_BYTES_MAX;
+        let hash = self.counts.hasher().hash_one(document);
+        let count = self.counts.entry(hash).or_default();
+        let (events, bytes) = (count.0 as usize + events, count.1 as usize + bytes);
+        let due = events > CHANGES_MAX || bytes > CHANGE_BYTES_MAX;
         if due {
-            self.counts.remove(document);
+            self.counts.remove(&hash);
+        } else {
+            *count = (events as u32, bytes as u32);
         }
         due
     }

@@ -159,6 +159,10 @@ impl Outbox {
     /// requested again. Resets the flag if so.
     pub(crate) fn take_dropped_replies(&self) -> bool {
         let mut queue = self.queue();
+        // This is called every round, so the tables don't keep the size of a past backlog.
+        let (replies, urgent) = (queue.replies.len(), queue.urgent.len());
+        queue.replies.shrink_to(2 * replies);
+        queue.urgent.shrink_to(2 * urgent);
         queue.urgent.is_empty() && std::mem::take(&mut queue.has_dropped_replies)
     }
 

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use peat_gateway_state::ids::DocumentKey;
 
+use crate::memory::{Charge, MemoryBudget, Usage};
 use crate::reply::LinkId;
 
 /// Minimum size of a snapshot that may be deferred. Smaller ones are decoded immediately. With released
@@ -18,25 +19,26 @@ use crate::reply::LinkId;
 pub(super) const LARGE_BYTES: usize = 8 << 10;
 /// The delay after decoding a large snapshot, as a multiple of the decoding time.
 const DELAY_FACTOR: u32 = 3;
-/// Maximum total size of deferred snapshots. Any further one is decoded immediately, blocking its link.
+/// Maximum total size of deferred snapshots. Any further one is decoded immediately, blocking its link. The same
+/// happens while the node's memory budget is exhausted.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// The deferred snapshots, with the links that sent them.
 pub(super) struct DeferredSnapshots {
     waiting: HashMap<(DocumentKey, LinkId), Bytes>,
     order: VecDeque<(DocumentKey, LinkId)>,
-    bytes: usize,
+    budget: MemoryBudget,
+    charge: Charge,
     deferred_until: Instant,
 }
 
-impl Default for DeferredSnapshots {
-    fn default() -> Self {
-        let (waiting, order) = (HashMap::new(), VecDeque::new());
-        Self { waiting, order, bytes: 0, deferred_until: Instant::now() }
-    }
-}
-
 impl DeferredSnapshots {
+    pub(super) fn new(budget: MemoryBudget) -> Self {
+        let (waiting, order) = (HashMap::new(), VecDeque::new());
+        let charge = budget.charge(Usage::Buffers, 0);
+        Self { waiting, order, budget, charge, deferred_until: Instant::now() }
+    }
+
     /// Returns the snapshot if it should be read now; otherwise defers it, replacing an older one.
     pub(super) fn offer(
         &mut self,
@@ -47,18 +49,18 @@ impl DeferredSnapshots {
     ) -> Option<Bytes> {
         let slot = (document.clone(), link);
         if let Some(older) = self.waiting.remove(&slot) {
-            self.bytes -= older.len();
+            self.charge.subtract(older.len());
         } else if payload.len() < LARGE_BYTES || now >= self.deferred_until && self.order.is_empty()
         {
             return Some(payload);
         } else {
             self.order.push_back(slot.clone());
         }
-        if self.bytes + payload.len() > WAITING_BYTES_MAX {
+        if self.charge.bytes() + payload.len() > WAITING_BYTES_MAX || self.budget.is_exhausted() {
             self.order.retain(|waiting| *waiting != slot);
             return Some(payload);
         }
-        self.bytes += payload.len();
+        self.charge.add(payload.len());
         self.waiting.insert(slot, payload);
         None
     }
@@ -77,7 +79,7 @@ impl DeferredSnapshots {
     pub(super) fn take(&mut self) -> Option<(LinkId, DocumentKey, Bytes)> {
         let slot = self.order.pop_front()?;
         let payload = self.waiting.remove(&slot)?;
-        self.bytes -= payload.len();
+        self.charge.subtract(payload.len());
         let (document, link) = slot;
         Some((link, document, payload))
     }
@@ -85,12 +87,8 @@ impl DeferredSnapshots {
     /// Drops a link's deferred snapshots.
     pub(super) fn forget_link(&mut self, link: LinkId) {
         self.order.retain(|(_, other)| *other != link);
-        let Self { waiting, bytes, .. } = self;
-        waiting.retain(|(_, other), payload| {
-            let stays = *other != link;
-            *bytes -= if stays { 0 } else { payload.len() };
-            stays
-        });
+        let dropped = self.waiting.extract_if(|(_, other), _| *other == link);
+        self.charge.subtract(dropped.map(|(_, payload)| payload.len()).sum());
     }
 }
 
@@ -98,14 +96,17 @@ impl DeferredSnapshots {
 mod tests {
     use super::*;
 
+    fn empty() -> DeferredSnapshots {
+        DeferredSnapshots::new(MemoryBudget::of_bytes(MemoryBudget::DEFAULT_BYTES))
+    }
+
     fn state(fill: u8) -> Bytes {
         vec![fill; LARGE_BYTES].into()
     }
 
     #[test]
     fn only_the_newest_deferred_snapshot_is_decoded() {
-        let (mut deferred, now) =
-            (DeferredSnapshots::default(), Instant::now() + Duration::from_secs(1));
+        let (mut deferred, now) = (empty(), Instant::now() + Duration::from_secs(1));
         let key = |name: &str| DocumentKey::from_trusted(format!("platforms:{name}"));
         assert!(deferred.offer(1, &key("a"), state(1), now).is_some(), "nothing was read before");
         deferred.record_decode_time(Duration::from_millis(10), now);
@@ -118,12 +119,12 @@ mod tests {
         assert_eq!(deferred.due(), Some(now + Duration::from_millis(30)));
         assert_eq!(deferred.take(), Some((1, key("a"), state(4))));
         deferred.forget_link(1);
-        assert_eq!((deferred.take(), deferred.bytes), (None, 0));
+        assert_eq!((deferred.take(), deferred.charge.bytes()), (None, 0));
     }
 
     #[test]
     fn snapshot_over_the_buffer_limit_is_decoded_immediately() {
-        let (mut deferred, now) = (DeferredSnapshots::default(), Instant::now());
+        let (mut deferred, now) = (empty(), Instant::now());
         deferred.record_decode_time(Duration::from_secs(9), now);
         let large = Bytes::from(vec![0; WAITING_BYTES_MAX]);
         let key = DocumentKey::from_trusted("platforms:a".to_owned());

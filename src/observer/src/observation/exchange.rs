@@ -30,13 +30,12 @@
 //! device's heads on every attempt, never nothing. The next request for changes replaces the claim.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use automerge::sync::{ChunkList, Have, Message, MessageVersion};
 use automerge::{Change, ChangeHash};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::orphan_budget::{OrphanBudget, Reservation};
 use crate::document::replica::{ApplyError, Replica, causal_order};
 
 /// After this many consecutive replies without progress, the next reply makes the device restart the sync.
@@ -47,13 +46,6 @@ pub(super) const REQUEST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// confirmation and offer whatever they store, which would cause a busy loop. Others offer everything every
 /// five seconds and drop a peer after five offers without a reply, so the interval must be shorter than that.
 const CONFIRMATION_INTERVAL_MIN: Duration = Duration::from_millis(1500);
-/// Maximum total size of the changes with missing ancestors on one link. At the limit, changes are dropped
-/// and requested again.
-const LINK_ORPHAN_BYTES_MAX: usize = 32 << 20;
-/// Maximum total size of the changes with missing ancestors on all links of a formation.
-const FORMATION_ORPHAN_BYTES_MAX: usize = 128 << 20;
-/// The unit in which orphaned changes are counted, because a semaphore has 32-bit requests.
-const PERMIT_BYTES: usize = 1 << 10;
 
 /// Bytes that aren't an Automerge chunk, sent in a probe's list of changes. Devices store an empty document for any
 /// valid sync message with an unknown key, which would undo a silent deletion or an expiry. Automerge skips an invalid
@@ -63,42 +55,10 @@ const EXISTENCE_GUARD: &[u8] = b"probe";
 /// The change at which a parking message claims to have last synced. No document contains it.
 pub(crate) const UNKNOWN_CHANGE: ChangeHash = ChangeHash([0xff; 32]);
 
-/// The memory budget for a link's changes whose ancestors are missing. Cheap to clone.
-#[derive(Clone)]
-pub(super) struct OrphanBudget {
-    link: Arc<Semaphore>,
-    formation: Arc<Semaphore>,
-}
-
-impl Default for OrphanBudget {
-    fn default() -> Self {
-        let formation = Arc::new(Semaphore::new(FORMATION_ORPHAN_BYTES_MAX / PERMIT_BYTES));
-        Self { link: Self::link(), formation }
-    }
-}
-
-impl OrphanBudget {
-    fn link() -> Arc<Semaphore> {
-        Arc::new(Semaphore::new(LINK_ORPHAN_BYTES_MAX / PERMIT_BYTES))
-    }
-
-    /// Returns the budget for another link of the same formation.
-    pub(super) fn of_another_link(&self) -> Self {
-        Self { link: Self::link(), formation: Arc::clone(&self.formation) }
-    }
-
-    fn reserve(&self, bytes: usize) -> Option<[OwnedSemaphorePermit; 2]> {
-        let permits = u32::try_from(bytes / PERMIT_BYTES + 1).ok()?;
-        let reserve =
-            |semaphore: &Arc<Semaphore>| Arc::clone(semaphore).try_acquire_many_owned(permits).ok();
-        Some([reserve(&self.link)?, reserve(&self.formation)?])
-    }
-}
-
-/// A change whose ancestors are missing, with the permits for its memory.
+/// A change whose ancestors are missing, with its reserved memory.
 struct Orphan {
     change: Change,
-    _permits: [OwnedSemaphorePermit; 2],
+    _reservation: Reservation,
 }
 
 /// A device's sync message without its changes.
@@ -125,7 +85,6 @@ impl Announcement {
 }
 
 /// The sync state of one document on one link.
-#[derive(Default)]
 pub(super) struct Exchange {
     /// Sorted hashes that this device announced and the gateway has.
     shared: Vec<ChangeHash>,
@@ -147,19 +106,29 @@ pub(super) struct Exchange {
 impl Exchange {
     /// Creates the state of an exchange before its first message.
     pub(super) fn new(orphan_budget: OrphanBudget) -> Self {
-        Self { orphan_budget, ..Self::default() }
+        Self {
+            shared: Vec::new(),
+            orphans: HashMap::new(),
+            orphan_budget,
+            last_reply: None,
+            requested: Vec::new(),
+            requested_at: None,
+            stalled_replies: 0,
+            is_probed: false,
+            is_rechecked: false,
+        }
     }
 
     /// Removes and returns the orphaned changes, so that they can be retried together with new ones.
     pub(super) fn take_orphans(&mut self) -> Vec<Change> {
-        self.orphans.drain().map(|(_, orphan)| orphan.change).collect()
+        std::mem::take(&mut self.orphans).into_values().map(|orphan| orphan.change).collect()
     }
 
     /// Buffers changes whose ancestors are missing, within the memory budget.
     pub(super) fn keep_orphans(&mut self, orphans: Vec<Change>) {
         for change in orphans {
-            if let Some(permits_held) = self.orphan_budget.reserve(change.raw_bytes().len()) {
-                self.orphans.insert(change.hash(), Orphan { change, _permits: permits_held });
+            if let Some(reservation) = self.orphan_budget.reserve(change.raw_bytes().len()) {
+                self.orphans.insert(change.hash(), Orphan { change, _reservation: reservation });
             }
         }
     }
@@ -197,6 +166,11 @@ impl Exchange {
     /// Whether requested changes are still outstanding.
     pub(super) fn is_incomplete(&self) -> bool {
         !self.requested.is_empty()
+    }
+
+    /// Whether nothing is buffered, and nothing is expected from the device.
+    pub(super) fn is_settled(&self) -> bool {
+        !self.is_incomplete() && self.orphans.is_empty() && !self.is_probed && !self.is_rechecked
     }
 
     /// Returns a probe: a message that any device responds to and that leaves its document unchanged.
@@ -280,8 +254,9 @@ impl Exchange {
         if announcement.is_reset() {
             self.shared.clear();
         }
-        let known: Vec<ChangeHash> =
-            announcement.heads.iter().filter(|hash| replica.knows(hash)).copied().collect();
+        // Cloned rather than collected, which would allocate room for four hashes.
+        let mut known = announcement.heads.clone();
+        known.retain(|hash| replica.knows(hash));
         if known.len() == announcement.heads.len() {
             self.shared = known;
         } else {
@@ -297,9 +272,9 @@ impl Exchange {
         announcement: &Announcement,
         now: Instant,
     ) -> Option<Message> {
-        self.requested.clear();
+        self.requested = Vec::new();
         self.stalled_replies = 0;
-        self.orphans.clear();
+        self.orphans = HashMap::new();
         let is_probed = std::mem::take(&mut self.is_probed);
         let is_rechecked = std::mem::take(&mut self.is_rechecked);
         let previous = self.last_reply.take();
@@ -388,6 +363,11 @@ mod tests {
     use automerge::{AutoCommit, ROOT};
 
     use super::*;
+    use crate::memory::MemoryBudget;
+
+    fn orphan_budget() -> OrphanBudget {
+        OrphanBudget::new(MemoryBudget::of_bytes(MemoryBudget::DEFAULT_BYTES))
+    }
 
     /// Builds changes of 10 MiB each.
     fn large_changes(count: usize) -> Vec<Change> {
@@ -414,7 +394,7 @@ mod tests {
         };
         let start = Instant::now();
         for is_probed in [true, false] {
-            let mut exchange = Exchange::default();
+            let mut exchange = Exchange::new(orphan_budget());
             let ours = if is_probed {
                 exchange.document_probe(&replica)
             } else {
@@ -438,7 +418,7 @@ mod tests {
     #[test]
     fn orphaned_changes_count_against_the_link_and_formation_budgets() {
         let changes = large_changes(4);
-        let formation = OrphanBudget::default();
+        let formation = orphan_budget();
         let mut links: Vec<Exchange> =
             (0..5).map(|_| Exchange::new(formation.of_another_link())).collect();
         for exchange in &mut links {

@@ -1,6 +1,6 @@
 //! Handles sync messages, and keeps an exchange for each link and document.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use automerge::Change;
 use automerge::sync::Message;
@@ -11,17 +11,16 @@ use peat_gateway_state::space::ReadError;
 use super::exchange::{Announcement, Exchange};
 use super::rejections::classify;
 use super::versions::{Origin, REORDER_WINDOW, Transport, VersionError};
-use super::{LinkId, LinkState, Observation, SyncReply};
+use super::{LinkId, Observation, SyncReply};
 use crate::document::chunks;
 use crate::document::replica::{ApplyError, Replica, causal_order};
 use crate::journal::Journal;
 use crate::reply::Urgency;
 
-/// Maximum number of document exchanges per link. At the limit, the link's exchanges are cleared, which makes
-/// the filters in the next replies larger.
-const EXCHANGES_MAX: usize = 200_000;
 /// Maximum number of documents per round of reminders.
 const REMINDERS_MAX: usize = 256;
+/// Minimum time between two searches for exchanges to drop.
+const TRIM_INTERVAL: Duration = Duration::from_secs(2);
 /// Describes a device that ignores requests for a deleted document, as the peat-mesh library does.
 const WITHHELD: &str = "the device wrote the document after its deletion, but won't send it while it has the \
                         tombstone; it arrives when the tombstone expires, or write it under another key";
@@ -48,9 +47,8 @@ impl<J: Journal> Observation<J> {
     /// As [`Observation::probe_device`].
     pub(crate) fn remind(&mut self, link: LinkId) -> Result<(), ReadError> {
         let Some(state) = self.links.get(&link) else { return Ok(()) };
-        let outstanding = state.exchanges.iter().filter(|(_, exchange)| exchange.is_incomplete());
         let outstanding: Vec<DocumentKey> =
-            outstanding.map(|(key, _)| key.clone()).take(REMINDERS_MAX).collect();
+            state.exchanges.incomplete_documents().take(REMINDERS_MAX).cloned().collect();
         for document in outstanding {
             self.probe_document(link, document)?;
         }
@@ -81,7 +79,7 @@ impl<J: Journal> Observation<J> {
 
     /// Returns the number of documents with requested changes still outstanding from the device.
     pub(crate) fn incomplete(&self, link: LinkId) -> u64 {
-        self.links.get(&link).map_or(0, |state| state.incomplete)
+        self.links.get(&link).map_or(0, |state| state.exchanges.incomplete())
     }
 
     /// Loads the hashes of all committed changes into a replica that lacks them.
@@ -190,12 +188,10 @@ impl<J: Journal> Observation<J> {
     }
 
     pub(super) fn take_exchange(&mut self, link: LinkId, document: &DocumentKey) -> Exchange {
-        let Some(state) = self.links.get_mut(&link) else { return Exchange::default() };
-        let Some(exchange) = state.exchanges.remove(document) else {
-            return Exchange::new(state.orphan_budget.clone());
+        let Some(state) = self.links.get_mut(&link) else {
+            return Exchange::new(self.orphan_budget.clone());
         };
-        state.incomplete -= u64::from(exchange.is_incomplete());
-        exchange
+        state.exchanges.take(document).unwrap_or_else(|| Exchange::new(state.orphan_budget.clone()))
     }
 
     pub(super) fn put_exchange(
@@ -204,20 +200,18 @@ impl<J: Journal> Observation<J> {
         document: &DocumentKey,
         exchange: Exchange,
     ) {
-        let Some(state) = self.links.get_mut(&link) else { return };
-        if state.exchanges.len() >= EXCHANGES_MAX {
-            state.exchanges.clear();
-            state.incomplete = 0;
+        if let Some(state) = self.links.get_mut(&link) {
+            state.exchanges.put(document, exchange, self.newest_ticket);
         }
-        state.incomplete += u64::from(exchange.is_incomplete());
-        state.exchanges.insert(document.clone(), exchange);
     }
-}
 
-impl LinkState {
-    /// Drops the exchange of a document.
-    pub(super) fn forget(&mut self, document: &DocumentKey) {
-        let forgotten = self.exchanges.remove(document);
-        self.incomplete -= u64::from(forgotten.is_some_and(|exchange| exchange.is_incomplete()));
+    /// Drops settled exchanges if the node has too much sync state. Call it regularly while there are links.
+    pub(crate) fn trim_exchanges(&mut self, now: Instant) {
+        if self.metrics.memory.has_excess_sync_state() && now >= self.trimmed_at + TRIM_INTERVAL {
+            self.trimmed_at = now;
+            for state in self.links.values_mut() {
+                state.exchanges.drop_settled(self.committed, now);
+            }
+        }
     }
 }

@@ -14,7 +14,9 @@ mod exchange;
 mod exchanges;
 mod held;
 mod holdings;
+mod link_exchanges;
 mod nesting;
+mod orphan_budget;
 mod pending_replies;
 mod recheck;
 mod rejections;
@@ -39,14 +41,16 @@ use crate::document::rule::Position;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::journal::pipeline::{Item, pieces};
+use crate::memory::{Charge, Usage};
 use crate::metrics::Metrics;
 use crate::reply::{LinkId, SyncReply};
 use deferred_snapshots::DeferredSnapshots;
 #[cfg(test)]
 pub(crate) use exchange::UNKNOWN_CHANGE;
-use exchange::{Exchange, OrphanBudget};
 use held::HeldDocuments;
 use holdings::Holdings;
+use link_exchanges::LinkExchanges;
+use orphan_budget::OrphanBudget;
 use pending_replies::PendingReplies;
 use recheck::Rechecks;
 use rejections::classify;
@@ -58,6 +62,8 @@ const QUEUED_ITEMS_MAX: usize = 256;
 /// Maximum total size of the items waiting for the pipeline. The last message may exceed the limit by its
 /// own size.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of uncommitted items while the node's memory budget is exhausted. Each pins a replica.
+const UNCOMMITTED_ITEMS_MAX_IF_EXHAUSTED: u64 = 16;
 /// How long after connecting a device still pushes its backlog, in frames that look like live writes.
 const BACKLOG_PERIOD: Duration = Duration::from_secs(10);
 /// Collections whose documents expire on the devices. Probing an expired document would recreate it as an
@@ -82,7 +88,7 @@ pub(crate) struct Observation<J> {
     /// changes and can't be rebuilt earlier.
     paused_until_ticket: u64,
     items: VecDeque<Item>,
-    items_bytes: usize,
+    items_charge: Charge,
     replies: Vec<SyncReply>,
     closing: Vec<LinkId>,
     deferred: DeferredSnapshots,
@@ -91,15 +97,15 @@ pub(crate) struct Observation<J> {
     change_counts: HashMap<LinkId, u64>,
     /// The latest result of [`Journal::needs_images`].
     needs_images: Option<(u64, bool)>,
+    /// When [`Observation::trim_exchanges`] last searched the links.
+    trimmed_at: Instant,
 }
 
 struct LinkState {
     /// The device's public key.
     peer: PublicKey,
     connected_at: Instant,
-    exchanges: HashMap<DocumentKey, Exchange>,
-    /// The number of documents with changes outstanding from the device.
-    incomplete: u64,
+    exchanges: LinkExchanges,
     /// A document that the device is known to have, for probes.
     known: Option<DocumentKey>,
     rechecks: Rechecks,
@@ -112,26 +118,28 @@ struct LinkState {
 impl<J: Journal> Observation<J> {
     /// Creates an empty observation. A document is loaded from the journal when a device first mentions it.
     pub(crate) fn new(org: OrgId, app: AppId, journal: J, metrics: Metrics) -> Self {
+        let budget = metrics.memory.clone();
         Self {
             org,
             app,
             journal,
             metrics,
-            replicas: Replicas::default(),
+            replicas: Replicas::new(budget.clone()),
             links: HashMap::new(),
-            orphan_budget: OrphanBudget::default(),
+            orphan_budget: OrphanBudget::new(budget.clone()),
             waiting: PendingReplies::default(),
             held: HeldDocuments::default(),
             newest_ticket: 0,
             committed: 0,
             paused_until_ticket: 0,
             items: VecDeque::new(),
-            items_bytes: 0,
+            items_charge: budget.charge(Usage::Buffers, 0),
             replies: Vec::new(),
             closing: Vec::new(),
-            deferred: DeferredSnapshots::default(),
+            deferred: DeferredSnapshots::new(budget.clone()),
             needs_images: None,
-            holdings: Holdings::default(),
+            holdings: Holdings::new(&budget),
+            trimmed_at: Instant::now(),
             change_counts: HashMap::new(),
         }
     }
@@ -141,8 +149,7 @@ impl<J: Journal> Observation<J> {
         let state = LinkState {
             peer,
             connected_at: Instant::now(),
-            exchanges: HashMap::new(),
-            incomplete: 0,
+            exchanges: LinkExchanges::new(&self.metrics.memory),
             known: None,
             rechecks: Rechecks::default(),
             malformed: 0,
@@ -204,7 +211,7 @@ impl<J: Journal> Observation<J> {
         let message = match message {
             DocumentMessage::Snapshot { key, payload, is_listed } => {
                 if self.is_current(&document, &payload)? {
-                    self.holdings.of(&document, device).settle(Position::Current);
+                    self.holdings.settle(&document, device, Position::Current);
                     self.metrics.snapshots_known.inc();
                     return Ok(());
                 }
@@ -274,6 +281,9 @@ impl<J: Journal> Observation<J> {
             return Ok(Some(replica));
         }
         let stored = self.journal.stored_document(&self.org, &self.app, document)?;
+        if stored.is_some() {
+            self.metrics.memory.record_load();
+        }
         match chunks::catch_panic(|| Replica::load(stored)) {
             Ok(replica) => Ok(Some(replica)),
             Err(error) => {
@@ -287,6 +297,7 @@ impl<J: Journal> Observation<J> {
     /// reported as failed.
     pub(crate) fn committed(&mut self, ticket: u64) {
         self.committed = self.committed.max(ticket);
+        self.replicas.committed(self.committed);
         while let Some(reply) = self.waiting.take(self.committed) {
             self.replies.push(reply);
         }
@@ -304,7 +315,7 @@ impl<J: Journal> Observation<J> {
         let involved: Vec<LinkId> = self
             .links
             .iter()
-            .filter(|(_, state)| state.exchanges.contains_key(document))
+            .filter(|(_, state)| state.exchanges.get(document).is_some())
             .map(|(link, _)| *link)
             .collect();
         self.forget_exchanges(document);
@@ -315,7 +326,7 @@ impl<J: Journal> Observation<J> {
     /// Takes the next item for the pipeline, in order.
     pub(crate) fn next_item(&mut self) -> Option<Item> {
         let item = self.items.pop_front()?;
-        self.items_bytes -= item.bytes;
+        self.items_charge.subtract(item.bytes);
         Some(item)
     }
 
@@ -328,7 +339,10 @@ impl<J: Journal> Observation<J> {
     pub(crate) fn has_room(&self) -> bool {
         self.committed >= self.paused_until_ticket
             && self.items.len() < QUEUED_ITEMS_MAX
-            && self.items_bytes < QUEUED_BYTES_MAX
+            && self.items_charge.bytes() < QUEUED_BYTES_MAX
+            // Only this formation's commits wake its task, so it never waits unless it has uncommitted items.
+            && (self.newest_ticket < self.committed + UNCOMMITTED_ITEMS_MAX_IF_EXHAUSTED
+                || !self.metrics.memory.is_exhausted())
     }
 
     /// Takes the replies that are ready to send.
@@ -438,7 +452,7 @@ impl<J: Journal> Observation<J> {
         for (events, bytes) in pieces(events) {
             self.newest_ticket += 1;
             replica.newest_ticket = self.newest_ticket;
-            self.items_bytes += bytes;
+            self.items_charge.add(bytes);
             self.items.push_back(Item {
                 app: self.app.clone(),
                 document: document.clone(),

@@ -69,6 +69,13 @@ impl Schedule {
         }
     }
 
+    /// Removes the documents that are too old to probe, and releases the memory that a backlog has left unused.
+    fn expire(&mut self, now: Instant) {
+        let expired: Vec<_> = self.older_than(CHANGE_AGE_MAX, now).cloned().collect();
+        expired.iter().for_each(|document| self.remove(document));
+        self.added.shrink_to(2 * self.added.len());
+    }
+
     /// Returns the documents that were added at least `age` ago, oldest first.
     fn older_than(&self, age: Duration, now: Instant) -> impl Iterator<Item = &DocumentKey> {
         self.ordered.iter().take_while(move |(added, _)| *added + age <= now).map(|(_, key)| key)
@@ -109,10 +116,8 @@ impl Rechecks {
 
     /// Takes the documents to probe in this round.
     fn take_due(&mut self, now: Instant, is_catching_up: bool) -> Vec<DocumentKey> {
-        let expired: Vec<_> = self.changed.older_than(CHANGE_AGE_MAX, now).cloned().collect();
-        expired.iter().for_each(|document| self.changed.remove(document));
-        let expired: Vec<_> = self.followed_up.older_than(CHANGE_AGE_MAX, now).cloned().collect();
-        expired.iter().for_each(|document| self.followed_up.remove(document));
+        self.changed.expire(now);
+        self.followed_up.expire(now);
         let requested = self.requested.older_than(DELAY, now).take(PROBES_PER_ROUND_MAX);
         let mut due: BTreeSet<DocumentKey> = requested.cloned().collect();
         if !is_catching_up {

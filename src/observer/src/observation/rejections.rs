@@ -63,7 +63,7 @@ impl<J: Journal> Observation<J> {
         self.hold_for_link(link, document, reason, detail, now);
         self.paused_until_ticket = self.newest_ticket;
         // The rebuilt replica may lack changes that the exchanges consider shared. Pending replies stay valid.
-        self.links.values_mut().for_each(|state| state.forget(document));
+        self.links.values_mut().for_each(|state| drop(state.exchanges.take(document)));
     }
 
     /// Puts the document on hold for this link only.
@@ -109,7 +109,7 @@ impl<J: Journal> Observation<J> {
     }
 
     pub(super) fn forget_exchanges(&mut self, document: &DocumentKey) {
-        self.links.values_mut().for_each(|state| state.forget(document));
+        self.links.values_mut().for_each(|state| drop(state.exchanges.take(document)));
         self.waiting.forget_document(document);
     }
 

@@ -1,85 +1,143 @@
-//! An LRU cache of one formation's replicas.
+//! One formation's replicas. The committed ones are in the node's cache, where any formation can evict them.
+//!
+//! A replica with uncommitted changes can't be rebuilt from the committed state, so it enters the cache only when
+//! its newest ticket is committed.
 
-use std::hash::RandomState;
+use std::collections::BTreeMap;
 
-use lru::LruCache;
 use peat_gateway_state::ids::DocumentKey;
 
 use crate::document::replica::Replica;
+use crate::memory::{CachedReplica, FormationCache, MemoryBudget};
 
-/// Maximum number of cached replicas per formation. Others are rebuilt from the committed state when a
-/// device mentions them.
-const REPLICAS_MAX: usize = 4096;
-/// Maximum estimated memory of one formation's replicas, in bytes.
-const REPLICA_BYTES_MAX: usize = 128 << 20;
-
-/// The cached replicas, by document.
+/// The loaded replicas, by document.
 pub(super) struct Replicas {
-    /// Unbounded, because [`Replicas::put`] chooses what to evict. Uses SipHash, because devices choose the keys.
-    slots: LruCache<DocumentKey, Slot, RandomState>,
-    bytes: usize,
-}
-
-struct Slot {
-    replica: Replica,
-    counted_bytes: usize,
-}
-
-impl Default for Replicas {
-    fn default() -> Self {
-        Self { slots: LruCache::unbounded_with_hasher(RandomState::new()), bytes: 0 }
-    }
+    cache: FormationCache,
+    uncommitted: BTreeMap<DocumentKey, CachedReplica>,
+    /// The uncommitted replicas by their newest ticket. A ticket belongs to one document.
+    tickets: BTreeMap<u64, DocumentKey>,
 }
 
 impl Replicas {
-    /// Returns a replica, without counting that as a use.
-    pub(super) fn peek(&self, document: &DocumentKey) -> Option<&Replica> {
-        self.slots.peek(document).map(|slot| &slot.replica)
+    pub(super) fn new(budget: MemoryBudget) -> Self {
+        let cache = FormationCache::new(budget);
+        Self { cache, uncommitted: BTreeMap::new(), tickets: BTreeMap::new() }
+    }
+
+    /// Reads a replica, without counting that as a use. `read` may run under the cache's lock and must be brief.
+    pub(super) fn peek<T>(
+        &self,
+        document: &DocumentKey,
+        read: impl FnOnce(&Replica) -> T,
+    ) -> Option<T> {
+        match self.uncommitted.get(document) {
+            Some(cached) => Some(read(&cached.replica)),
+            None => self.cache.peek(document, read),
+        }
     }
 
     /// Removes a replica for processing. Return it with [`Replicas::put`].
     pub(super) fn take(&mut self, document: &DocumentKey) -> Option<Replica> {
-        let slot = self.slots.pop(document)?;
-        self.bytes -= slot.counted_bytes;
-        Some(slot.replica)
+        let Some(cached) = self.uncommitted.remove(document) else {
+            return self.cache.take(document).map(|cached| *cached.replica);
+        };
+        self.tickets.remove(&cached.replica.newest_ticket);
+        Some(*cached.replica)
     }
 
-    /// Inserts a replica as the most recently used, and evicts the least recently used ones over the limits.
-    ///
-    /// A replica with uncommitted changes is never evicted, because the committed state couldn't rebuild it.
+    /// Stores a replica that was taken or loaded, and evicts others if the budget is exceeded.
     pub(super) fn put(&mut self, document: DocumentKey, replica: Replica, committed: u64) {
-        let counted_bytes = replica.memory_bytes();
-        self.bytes += counted_bytes;
-        if let Some(replaced) = self.slots.put(document, Slot { replica, counted_bytes }) {
-            self.bytes -= replaced.counted_bytes;
+        let ticket = replica.newest_ticket;
+        let cached = self.cache.charge(replica);
+        if ticket <= committed {
+            self.cache.insert(document, cached);
+        } else {
+            self.tickets.insert(ticket, document.clone());
+            self.uncommitted.insert(document, cached);
         }
-        while self.slots.len() > REPLICAS_MAX || self.bytes > REPLICA_BYTES_MAX {
-            // The first entry is the one that was just inserted, which stays even if it exceeds the limit.
-            let mut others = self.slots.iter().skip(1);
-            let oldest = others.rfind(|(_, slot)| slot.replica.newest_ticket <= committed);
-            let Some(document) = oldest.map(|(document, _)| document.clone()) else { break };
-            self.take(&document);
+        self.cache.evict();
+    }
+
+    /// Moves the replicas whose changes are now committed to the cache.
+    pub(super) fn committed(&mut self, ticket: u64) {
+        while let Some(oldest) = self.tickets.first_entry().filter(|entry| *entry.key() <= ticket) {
+            if let Some((document, cached)) = self.uncommitted.remove_entry(&oldest.remove()) {
+                self.cache.insert(document, cached);
+            }
         }
+        self.cache.evict();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::memory::Usage;
+
+    fn key(number: u64) -> DocumentKey {
+        DocumentKey::from_trusted(format!("docs:{number}"))
+    }
+
+    fn replica(ticket: u64) -> Replica {
+        let mut replica = Replica::default();
+        replica.newest_ticket = ticket;
+        replica
+    }
+
+    fn budget_for(replicas: usize) -> MemoryBudget {
+        MemoryBudget::of_bytes((replicas * Replica::default().memory_bytes()) as u64)
+    }
+
+    fn loaded(replicas: &Replicas) -> Vec<u64> {
+        (0..10).filter(|number| replicas.peek(&key(*number), |_| ()).is_some()).collect()
+    }
 
     #[test]
-    fn least_recently_used_replicas_are_evicted_unless_uncommitted() {
-        let mut replicas = Replicas::default();
-        let key = |number: usize| DocumentKey::from_trusted(format!("docs:{number}"));
-        let mut uncommitted = Replica::default();
-        uncommitted.newest_ticket = 9;
-        replicas.put(key(0), uncommitted, 8);
-        for number in 1..=REPLICAS_MAX + 10 {
-            replicas.put(key(number), Replica::default(), 8);
+    fn busy_formation_evicts_the_least_recently_used_replicas_of_an_idle_one() {
+        let budget = budget_for(4);
+        let (mut idle, mut busy) = (Replicas::new(budget.clone()), Replicas::new(budget));
+        (0..3).for_each(|number| idle.put(key(number), replica(0), 0));
+        let used = idle.take(&key(0)).unwrap();
+        idle.put(key(0), used, 0);
+        (0..3).for_each(|number| busy.put(key(number), replica(0), 0));
+        assert_eq!((loaded(&idle), loaded(&busy)), (vec![0], vec![0, 1, 2]));
+    }
+
+    #[test]
+    fn uncommitted_replica_is_evicted_only_after_its_commit() {
+        let budget = budget_for(2);
+        let (mut waiting, mut busy) =
+            (Replicas::new(budget.clone()), Replicas::new(budget.clone()));
+        (1..=3).for_each(|ticket| waiting.put(key(ticket), replica(ticket), 0));
+        waiting.take(&key(1)).unwrap();
+        waiting.put(key(1), replica(4), 0);
+        (0..5).for_each(|number| busy.put(key(number), replica(0), 0));
+        assert_eq!((loaded(&waiting), loaded(&busy)), (vec![1, 2, 3], vec![4]));
+        assert!(budget.is_exhausted());
+
+        waiting.committed(3);
+        busy.put(key(5), replica(0), 0);
+        assert_eq!((loaded(&waiting), loaded(&busy)), (vec![1], vec![5]));
+        assert!(!budget.is_exhausted());
+    }
+
+    #[test]
+    fn restarted_formation_never_sees_earlier_replicas() {
+        let budget = budget_for(4);
+        let mut stopping = Replicas::new(budget.clone());
+        stopping.put(key(0), replica(0), 0);
+        stopping.put(key(1), replica(1), 0);
+        assert!(loaded(&Replicas::new(budget.clone())).is_empty());
+        drop(stopping);
+        assert_eq!(budget.used(Usage::Replicas), 0);
+    }
+
+    #[test]
+    fn replica_that_exceeds_the_budget_stays_until_another_is_used() {
+        let mut replicas = Replicas::new(MemoryBudget::of_bytes(1));
+        for number in 0..2 {
+            replicas.put(key(number), replica(0), 0);
+            assert_eq!(loaded(&replicas), [number]);
         }
-        assert_eq!(replicas.slots.len(), REPLICAS_MAX);
-        assert!(replicas.take(&key(0)).is_some(), "it has uncommitted changes");
-        assert!(replicas.take(&key(1)).is_none(), "it was the least recently used");
-        assert!(replicas.take(&key(REPLICAS_MAX)).is_some());
     }
 }

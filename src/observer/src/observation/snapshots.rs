@@ -42,8 +42,11 @@ impl<J: Journal> Observation<J> {
         saved: &[u8],
     ) -> Result<bool, ReadError> {
         let Some(heads) = chunks::heads(saved) else { return Ok(false) };
-        if let Some(replica) = self.replicas.peek(document) {
-            return Ok(!replica.is_diverged() && heads.iter().all(|head| replica.holds(head)));
+        let has_heads = |replica: &Replica| {
+            !replica.is_diverged() && heads.iter().all(|head| replica.holds(head))
+        };
+        if let Some(is_current) = self.replicas.peek(document, has_heads) {
+            return Ok(is_current);
         }
         let head = self.journal.document_head(&self.org, &self.app, document)?;
         Ok(head.is_some_and(|head| {

@@ -186,7 +186,7 @@ impl<J: Journal> Observation<J> {
         if replica.is_deleted() {
             if self.may_revive(origin, replica, &version)? {
                 self.replace(origin, replica, version)?;
-                self.holdings.of(document, device).settle(Position::Current);
+                self.holdings.settle(document, device, Position::Current);
             }
             return Ok(());
         }
@@ -215,7 +215,7 @@ impl<J: Journal> Observation<J> {
                 holders: vec![device],
                 content: Some(content),
             });
-            self.holdings.of(document, device).settle(Position::Alternative);
+            self.holdings.settle(document, device, Position::Alternative);
             let hashes = replica.record_alternative(&version);
             return self.record_versions(origin, replica, next, hashes);
         }
@@ -239,7 +239,7 @@ impl<J: Journal> Observation<J> {
             });
         }
         self.replace(origin, replica, version)?;
-        self.holdings.of(document, device).settle(Position::Current);
+        self.holdings.settle(document, device, Position::Current);
         next.holders.insert(0, device);
         self.record_versions(origin, replica, next, Vec::new())
     }
@@ -253,7 +253,7 @@ impl<J: Journal> Observation<J> {
         heads: &[ChangeHash],
     ) -> Result<(), VersionError> {
         let Origin { device, document, .. } = origin;
-        self.holdings.of(document, device).settle(position);
+        self.holdings.settle(document, device, position);
         if !replica.is_diverged() {
             return Ok(());
         }
@@ -378,7 +378,7 @@ impl<J: Journal> Observation<J> {
     fn is_confirmed(&mut self, origin: Origin<'_>, heads: &[ChangeHash]) -> bool {
         let Origin { link, device, document, now, .. } = origin;
         let is_confirmed =
-            self.holdings.of(document, device).confirms(event::snapshot_hash(heads), now);
+            self.holdings.confirms(document, device, event::snapshot_hash(heads), now);
         if !is_confirmed {
             self.recheck(link, document, now);
         }

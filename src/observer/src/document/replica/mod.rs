@@ -20,6 +20,11 @@ use super::stored::StoredDocument;
 const REPLICA_BYTES_FIXED: usize = 24 << 10;
 /// Approximate bytes of memory per stored byte, for columns, indexes and hashes.
 const MEMORY_PER_STORED_BYTE: usize = 4;
+/// Approximate memory for a change's entries in the change graph and the hash tables. A stored base has almost no
+/// bytes per change, because it has no hashes.
+const MEMORY_PER_CHANGE_BYTES: usize = 256;
+/// Approximate memory for a hash in a set.
+const MEMORY_PER_HASH_BYTES: usize = 56;
 /// Maximum size of a change or saved form that can be journaled.
 pub(crate) const EVENT_BYTES_MAX: usize = 16 << 20;
 /// Maximum total size of the patches of one message's changes. The remaining changes are skipped.
@@ -152,10 +157,13 @@ impl Replica {
         self.deleted
     }
 
-    /// Returns the estimated memory usage that counts against the cache's limit.
+    /// Returns the estimated memory usage that counts against the node's budget.
     pub(crate) fn memory_bytes(&self) -> usize {
         let clocks = clocks_bytes(self.held.len(), self.actors);
-        REPLICA_BYTES_FIXED + self.bytes * MEMORY_PER_STORED_BYTE + clocks + self.images.bytes()
+        let history = self.held.len() * MEMORY_PER_CHANGE_BYTES
+            + (self.replaced.len() + self.events.len()) * MEMORY_PER_HASH_BYTES;
+        let content = self.bytes * MEMORY_PER_STORED_BYTE + self.images.bytes();
+        REPLICA_BYTES_FIXED + content + history + clocks
     }
 
     /// Sets whether the document's next events get images.
