@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{TIMEOUT, random_text, run_scenario};
+use super::{random_text, run_scenario};
 use crate::support::deliveries::text;
-use crate::support::wait_for;
 use crate::support::webhook::Receiver;
 
 /// Replays events as a receiver would, and returns each document's value. Asserts that no event is older than
@@ -120,15 +119,7 @@ fn a_seek_redelivers_or_skips_and_a_filter_selects_by_kind_and_key() {
         }
         assert!(fixture.sink(&format!("seek {sink} --sequence 99")).failed(4).contains("1 to 5"));
 
-        fixture.sink(&format!("pause {sink}")).json();
-        wait_for("the sink's worker to stop", TIMEOUT, || async {
-            let metrics = fixture.any.get("/metrics").await?.body;
-            let cursor = metrics
-                .lines()
-                .find(|line| line.starts_with("peat_cdc_cursor") && line.contains(&sink));
-            cursor.map_or(Ok(()), |line| Err(line.to_owned()))
-        })
-        .await;
+        fixture.pause(&sink).await;
         fixture.write(2, 5);
         fixture.wait_cursor(&deletions, 6, 0).await;
         fixture.sink(&format!("seek {sink} --to end")).json();

@@ -119,7 +119,7 @@ fn every_kind_of_sink_keeps_the_contract() {
         a_poison_event_blocks_only_its_document(&fixture, &sinks).await;
         an_outage_of_a_minute_is_shown_and_waited_for(&fixture, &mut sinks).await;
         for sink in ids(&sinks) {
-            fixture.sink(&format!("pause {sink}")).json();
+            fixture.pause(sink).await;
             fixture.wait_state(sink, "paused").await;
         }
         fixture.write(DOCUMENTS, 4);

@@ -89,7 +89,7 @@ fn kafka_sinks_repair_recreated_and_restored_topics_even_if_other_records_hide_t
             copy_directory(&kafka, &format!("data/{partition}"), partition);
         }
         write_round(&fixture, &sinks, 5).await;
-        fixture.sink(&format!("pause {shared}")).json();
+        fixture.pause(&shared).await;
         kafka.kill();
         for partition in ["own.field-0", "shared-0"] {
             copy_directory(&kafka, partition, &format!("data/{partition}"));

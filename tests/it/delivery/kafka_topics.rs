@@ -7,10 +7,9 @@ use serde_json::{Value, json};
 
 use super::consumer::{start_devices, wait_content, wait_delivered, write};
 use super::kafka_admin::{Operation, allow, create_topic, produce, records, sink_to, verify};
-use super::{Fixture, random_text, run_in_bursts};
-use crate::support::deliveries::text;
-use crate::support::ports;
+use super::{Fixture, TIMEOUT, random_text, run_in_bursts};
 use crate::support::sink_servers::{Kind, Server};
+use crate::support::{ports, wait_for};
 
 const BACKLOG_EVENTS: u64 = 600;
 /// Half of the time that the backlog takes if each oversized record batch costs a new producer.
@@ -141,7 +140,14 @@ async fn patches_in_a_compacted_topic_cause_a_warning(fixture: &Fixture, broker:
     let denied = fixture.sink(&format!("verify {write_only}"));
     assert!(format!("{denied:?}").contains("allow the user to read the topic"), "{denied:?}");
     allow(kafka, "compacted", Operation::Read).await;
-    assert_eq!(verify(fixture, &write_only, "")[1], 0);
+    // The broker applies an ACL some time after the controller has confirmed it.
+    let job = wait_for("the permission to read", TIMEOUT, || async {
+        let output = fixture.sink(&format!("verify {write_only}"));
+        let is_denied = format!("{output:?}").contains("allow the user to read the topic");
+        if is_denied { Err(output) } else { Ok(output.json()) }
+    })
+    .await;
+    assert_eq!(job["comparison"]["different"], 0);
     for sink in [sink, write_only] {
         fixture.sink(&format!("delete {sink}"));
     }
@@ -220,11 +226,11 @@ async fn a_small_message_limit_does_not_slow_a_backlog(fixture: &Fixture, kafka:
     let sink = sink_to(fixture, kafka.port, "small", "");
     wait_delivered(fixture, &sink).await;
     let head = fixture.sink(&format!("cursor {sink}")).json()["head"].as_u64().expect("a number");
-    let id = text(&fixture.sink(&format!("pause {sink}")).json(), "sink_id");
+    fixture.pause(&sink).await;
     for number in 0..BACKLOG_EVENTS {
         fixture.field.put(&format!("backlog:{number}"), random_text(1000));
     }
-    fixture.until(&id, "cursor", |cursor| cursor["head"] == head + BACKLOG_EVENTS).await;
+    fixture.until(&sink, "cursor", |cursor| cursor["head"] == head + BACKLOG_EVENTS).await;
     let resumed_at = Instant::now();
     fixture.sink(&format!("resume {sink}")).json();
     fixture.wait_cursor(&sink, head + BACKLOG_EVENTS, 0).await;

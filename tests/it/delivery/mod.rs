@@ -127,6 +127,25 @@ impl Fixture {
         self.until(sink, "status", |status| status["state"] == state).await
     }
 
+    /// Pauses a sink, and waits until its worker has stopped. Until then, the worker still delivers events and checks
+    /// the destination, although the status is already `paused`.
+    async fn pause(&self, sink: &str) {
+        self.sink(&format!("pause {sink}")).json();
+        self.wait_worker_stopped(sink).await;
+    }
+
+    /// Waits until the leader no longer exports the cursor metric, which exists while a sink has a worker.
+    async fn wait_worker_stopped(&self, sink: &str) {
+        let leader = self.cluster.api(self.cluster.leader().await);
+        wait_for(&format!("the worker of {sink} to stop"), TIMEOUT, || async {
+            let metrics = leader.get("/metrics").await?.body;
+            let is_cursor =
+                |line: &&str| line.starts_with("peat_cdc_cursor{") && line.contains(sink);
+            metrics.lines().find(is_cursor).map_or(Ok(()), |line| Err(line.to_owned()))
+        })
+        .await;
+    }
+
     /// Waits until a sink has acknowledged up to `sequence` and has exactly `dead_letters` dead letters.
     async fn wait_cursor(&self, sink: &str, sequence: u64, dead_letters: u64) {
         self.until(sink, "cursor", |cursor| {

@@ -165,12 +165,13 @@ fn other_writers_do_not_hide_a_loss_and_redelivery_never_brings_back_old_content
         }
 
         redriven.sql(&dump);
-        tested.command(&fixture, "pause");
+        fixture.pause(&tested.id).await;
         tested.sql("DROP TABLE events");
         tested.command(&fixture, "test");
-        sharing.command(&fixture, "pause");
+        fixture.pause(&sharing.id).await;
         shared.sql("TRUNCATE documents");
         fixture.write(1, 2);
+        wait_journal(&fixture, &shared.id, 4).await;
         shared.repairs(&fixture, 1).await;
         tested.command(&fixture, "resume");
         sharing.command(&fixture, "resume");
@@ -221,7 +222,7 @@ fn rows_of_an_earlier_organization_are_overwritten_or_reported_and_its_own_rows_
         }
 
         // An earlier release leaves neither markers nor a checkpoint. A checkpoint for another schema is ignored.
-        legacy.command(&fixture, "pause");
+        fixture.pause(&legacy.id).await;
         legacy.sql(
             "DELETE FROM positions WHERE writer LIKE '%:%'; ALTER SCHEMA legacy RENAME TO adopted",
         );

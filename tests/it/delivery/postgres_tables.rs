@@ -189,9 +189,13 @@ fn only_the_event_with_a_rejected_value_is_dead_lettered_and_none_while_every_ro
         let in_both = |statements: &str| {
             PAYLOADS.map(|schema| psql(&url, &format!("SET search_path = {schema}; {statements}")))
         };
-        let command = |name: &str| {
-            sinks.iter().for_each(|id| drop(fixture.sink(&format!("{name} {id}")).json()));
+        let pause = async || {
+            for id in &sinks {
+                fixture.pause(id).await;
+            }
         };
+        let resume =
+            || sinks.iter().for_each(|id| drop(fixture.sink(&format!("resume {id}")).json()));
         fixture.write(3, 1);
         for id in &sinks {
             fixture.wait_cursor(id, 3, 0).await;
@@ -202,11 +206,11 @@ fn only_the_event_with_a_rejected_value_is_dead_lettered_and_none_while_every_ro
                  AS 'BEGIN RAISE ''maintenance'' USING ERRCODE = ''U0001''; END';
              CREATE TRIGGER reject BEFORE INSERT OR UPDATE ON documents FOR EACH ROW EXECUTE FUNCTION reject()",
         );
-        command("pause");
+        pause().await;
         fixture.write(3, 2);
         fixture.write(2, 3);
         wait_journal(&fixture, &sinks[0], 8).await;
-        command("resume");
+        resume();
         for id in &sinks {
             // Enough attempts to split the batch, and to retry each document.
             let rejections = |attempts: &Value| attempts.to_string().matches("maintenance").count();
@@ -222,14 +226,14 @@ fn only_the_event_with_a_rejected_value_is_dead_lettered_and_none_while_every_ro
             wait_delivered(&fixture, id).await;
         }
 
-        command("pause");
+        pause().await;
         for value in [json!(4), json!(5), json!("bad")] {
             fixture.field.put("sensors:0", value);
         }
         wait_journal(&fixture, &sinks[0], 11).await;
         fixture.field.put("sensors:1", 4);
         wait_journal(&fixture, &sinks[0], 12).await;
-        command("resume");
+        resume();
         for id in &sinks {
             fixture.wait_cursor(id, 12, 1).await;
         }

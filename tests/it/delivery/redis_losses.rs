@@ -29,6 +29,7 @@ pub(super) async fn set_enabled(fixture: &Fixture, sink: &str, enabled: bool) {
     fixture.any.patch(&format!("/orgs/acme/sinks/{sink}"), &json!({ "enabled": enabled })).await;
     if !enabled {
         fixture.wait_state(sink, "paused").await;
+        fixture.wait_worker_stopped(sink).await;
     }
 }
 

@@ -98,7 +98,7 @@ fn images_are_as_of_the_event_and_identical_after_a_pause_a_failover_a_seek_and_
         let [live_sink, paused_sink] =
             [live, paused].map(|receiver| fixture.webhook(receiver, "--payload state"));
         let rejecting_sink = fixture.webhook(rejecting, "--payload state --attempts-max 1");
-        fixture.sink(&format!("pause {paused_sink}")).json();
+        fixture.pause(&paused_sink).await;
         for version in 0..OPS.len() {
             // The next leader must find the previous content in the replicated state.
             if version == 5 {

@@ -134,7 +134,7 @@ fn postgres_rows_that_were_deleted_edited_or_added_are_found_and_repaired() {
         let rows = || in_both_schemas(&postgres, "SELECT * FROM documents ORDER BY document_id");
         let damaged = rows();
         assert_results(&verify(&fixture, &sinks, false).await, "failed", "--repair", &damage);
-        sinks.iter().for_each(|sink| drop(fixture.sink(&format!("pause {sink}")).json()));
+        join_all(sinks.iter().map(|sink| fixture.pause(sink))).await;
         assert_results(&verify(&fixture, &sinks, true).await, "failed", "paused", &damage);
         assert_eq!(rows(), damaged);
         sinks.iter().for_each(|sink| drop(fixture.sink(&format!("resume {sink}")).json()));
@@ -260,7 +260,7 @@ fn redis_streams_are_repaired_and_jobs_survive_cancellation_and_failover() {
         fixture.cluster.start_all();
         fixture.cluster.wait_ready().await;
 
-        fixture.sink(&format!("pause {}", sinks[0])).json();
+        fixture.pause(&sinks[0]).await;
         write_all(&fixture, &device, 5).await;
         assert_results(
             &verify(&fixture, &sinks[..1], false).await,
