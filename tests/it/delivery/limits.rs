@@ -89,7 +89,7 @@ fn a_sink_is_suspended_at_10000_dead_letters_and_loses_no_event() {
     const DOCUMENTS: u64 = 200;
     run_in_bursts(1, async |fixture| {
         let rounds = DEAD_LETTERS_MAX / DOCUMENTS + 1;
-        let write = || (0..rounds).for_each(|round| fixture.write(DOCUMENTS, round));
+        let write = async |_: &str| (0..rounds).for_each(|round| fixture.write(DOCUMENTS, round));
         let dead_letters = overflow_and_redrive(&fixture, rounds * DOCUMENTS, write).await;
         // The report that would exceed the limit is rejected as a whole.
         let room = DEAD_LETTERS_MAX.checked_sub(dead_letters);
@@ -102,19 +102,31 @@ fn a_sink_is_suspended_at_64_mib_of_dead_letters_and_loses_no_event() {
     const VALUE_BYTES: u64 = 800_000;
     run_in_bursts(1, async |fixture| {
         let fitting = DEAD_LETTER_BYTES_MAX / VALUE_BYTES;
-        let write = || fixture.write(fitting + 2, random_text(VALUE_BYTES as usize));
+        let write = async |sink: &str| {
+            let value = random_text(VALUE_BYTES as usize);
+            fixture.write(fitting, value.as_str());
+            // A report is rejected as a whole, so no event that fits may share one with an event that doesn't.
+            fixture.wait_cursor(sink, fitting, fitting).await;
+            ["sensors:a", "sensors:b"]
+                .iter()
+                .for_each(|key| fixture.field.put(key, value.as_str()));
+        };
         assert_eq!(overflow_and_redrive(&fixture, fitting + 2, write).await, fitting);
     });
 }
 
 /// Has a receiver reject the events that `write` causes until its sink is suspended, and then checks that a redrive
 /// resumes the sink and delivers them all. Returns the number of dead letters at the suspension.
-async fn overflow_and_redrive(fixture: &Fixture, events: u64, write: impl Fn()) -> u64 {
+async fn overflow_and_redrive(
+    fixture: &Fixture,
+    events: u64,
+    write: impl AsyncFnOnce(&str),
+) -> u64 {
     fixture.any.patch("/orgs/acme", &json!({ "quotas": { "max_journal_bytes": 1 << 30 } })).await;
     let receiver = Receiver::start().await;
     receiver.reject(Some("sensors:"));
     let sink = fixture.webhook(&receiver, "--attempts-max 1 --batch-max 100");
-    write();
+    write(&sink).await;
     let status = fixture.wait_state(&sink, "suspended").await;
     assert!(text(&status, "advice").contains("dead-letter limit"), "{status}");
 
