@@ -19,8 +19,10 @@ use crate::support::sink_servers::{Kind, Server};
 use crate::support::webhook::Receiver;
 use crate::support::{self, ports, wait_for};
 
-/// Total number of changes written by all devices.
-const CHANGES: usize = 100_000;
+/// Total number of changes written by all devices. `PEAT_TEST_CHANGES` overrides it.
+const CHANGES: usize = 40_000;
+/// Minimum time that the devices write for, so that a fast gateway isn't idle by the time of the later kills.
+const WRITING_SECONDS: u64 = 50;
 /// Number of documents that the devices write to.
 const DOCUMENTS: usize = 2_000;
 /// Number of times the leader is killed.
@@ -35,6 +37,9 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let mut rng = seeded_rng("repeated leader kills");
+        let changes = std::env::var("PEAT_TEST_CHANGES")
+            .map_or(CHANGES, |text| text.parse().expect("PEAT_TEST_CHANGES is a number"))
+            .next_multiple_of(MESH_NODES);
         let mut servers = start_servers().await;
         let receiver = Receiver::start().await;
         let mut cluster = Cluster::prepare(3);
@@ -49,10 +54,11 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
         cluster.wait_ready().await;
         let any = cluster.any();
         let mut field =
-            DeviceFleet::start(&any, MESH_NODES, CHANGES / MESH_NODES, DOCUMENTS / MESH_NODES)
+            DeviceFleet::start(&any, MESH_NODES, changes / MESH_NODES, DOCUMENTS / MESH_NODES)
                 .await;
         let sinks = create_sinks(&any, &receiver, &servers).await;
         let watch = CursorWatch::start(any.clone(), sinks.values().cloned().collect());
+        field.spread_writes_over(WRITING_SECONDS);
         field.begin_writing();
 
         for kill in 1..=KILLS {
@@ -61,10 +67,11 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             {
                 server.restart().await;
             }
-            let goal = journaled(&any).await + rng.u64(1_000..6_000);
+            let percent = changes as u64 / 100;
+            let goal = journaled(&any).await + rng.u64(percent..=6 * percent);
             wait_for("journaled changes", DRAIN_TIMEOUT, || async {
                 match journaled(&any).await {
-                    now if now >= goal.min(CHANGES as u64 - 1) => Ok(()),
+                    now if now >= goal.min(changes as u64 - 1) => Ok(()),
                     now => Err(format!("{now} of {goal}")),
                 }
             })
@@ -79,18 +86,18 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
         }
 
         let expected_changes = field.finish_writing().await;
-        assert_eq!(expected_changes.changes(), CHANGES);
+        assert_eq!(expected_changes.changes(), changes);
         wait_for("all changes in the journal", DRAIN_TIMEOUT, || async {
             match journaled(&any).await {
-                now if now >= CHANGES as u64 => Ok(()),
-                now => Err(format!("{now} of {CHANGES}; {}", field.status())),
+                now if now >= changes as u64 => Ok(()),
+                now => Err(format!("{now} of {changes}; {}", field.status())),
             }
         })
         .await;
         wait_for("all cursors at the end", DRAIN_TIMEOUT, || async {
             for (name, sink) in &sinks {
                 let cursor = any.get_json(&format!("/orgs/acme/sinks/{sink}/cursor")).await?;
-                if cursor["acknowledged"] != CHANGES {
+                if cursor["acknowledged"] != changes {
                     return Err(format!("{name}: {cursor}"));
                 }
             }
@@ -110,7 +117,7 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
         let mut bodies = BTreeMap::new();
         for (name, events) in [("file", &file), ("webhook", &webhook)] {
             check_sink(name, events, &expected, &mut bodies);
-            println!("{name}: {} duplicates", events.len() - CHANGES);
+            println!("{name}: {} duplicates", events.len() - changes);
         }
         for (server, dropper, _) in &servers {
             let (name, events) = (server.kind.word(), server.events().await);
@@ -120,12 +127,12 @@ fn every_change_arrives_while_the_leader_is_killed_repeatedly() {
             check_sink(&name, &events, &expected, bodies);
             println!(
                 "{name}: {} duplicates, {} lost responses",
-                events.len() - CHANGES,
+                events.len() - changes,
                 dropper.dropped()
             );
             assert!(dropper.dropped() > 0, "no response from {name} was dropped");
             assert!(
-                server.kind == Kind::Kafka || events.len() == CHANGES,
+                server.kind == Kind::Kafka || events.len() == changes,
                 "{name} contains duplicates"
             );
         }

@@ -19,7 +19,7 @@ use super::{ports, wait_for};
 
 /// The formation that the devices belong to in their organization.
 pub const FORMATION: &str = "field";
-/// Writes per second per device.
+/// Default and maximum number of writes per second per device.
 const WRITES_PER_SECOND: u64 = 400;
 /// Number of writes between a writer's pauses.
 const WRITES_PER_BURST: usize = 20;
@@ -32,6 +32,7 @@ pub struct DeviceFleet {
     gateway: EndpointId,
     changes: usize,
     documents: usize,
+    writes_per_second: u64,
 }
 
 /// What was written: hashes per document, in order.
@@ -120,14 +121,21 @@ impl DeviceFleet {
             gateway,
             changes,
             documents,
+            writes_per_second: WRITES_PER_SECOND,
         }
+    }
+
+    /// Slows the writers down if they would otherwise finish in less than this many seconds.
+    pub fn spread_writes_over(&mut self, seconds: u64) {
+        self.writes_per_second = (self.changes as u64 / seconds).clamp(1, WRITES_PER_SECOND);
     }
 
     /// Starts the writers.
     pub fn begin_writing(&mut self) {
+        let pause = Duration::from_millis(1_000 * WRITES_PER_BURST as u64 / self.writes_per_second);
         for (number, node) in self.nodes.iter().enumerate() {
-            let writer =
-                write(node.handle(), number, self.changes, self.documents, self.ledger.clone());
+            let ledger = self.ledger.clone();
+            let writer = write(node.handle(), number, self.changes, self.documents, pause, ledger);
             self.writers.push(tokio::spawn(writer));
         }
     }
@@ -184,15 +192,15 @@ impl DeviceFleet {
 /// The default name under which gateways join meshes.
 const GATEWAY_NAME: &str = "peat-gateway";
 
-/// Writes `changes` changes to `documents` documents, round-robin.
+/// Writes `changes` changes to `documents` documents, round-robin, with a `pause` after each burst.
 async fn write(
     node: NodeHandle,
     number: usize,
     changes: usize,
     documents: usize,
+    pause: Duration,
     ledger: Arc<Mutex<Ledger>>,
 ) {
-    let pause = Duration::from_millis(1_000 * WRITES_PER_BURST as u64 / WRITES_PER_SECOND);
     for step in 0..changes {
         let key = format!("sensors:unit-{number}-{}", step % documents);
         let fields =
