@@ -16,6 +16,7 @@ use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BoundColumnFamily, Cache, DBCompressionType,
     DBRecoveryMode, LogLevel, Options, WriteBatch, WriteOptions,
 };
+use rustix::process::{Resource, getrlimit};
 
 use super::directory::DirectoryLock;
 use super::error::StoreError;
@@ -67,8 +68,8 @@ const MEMTABLES_MAX: i32 = 4;
 const WAL_BYTES_MAX: u64 = 128 << 20;
 /// Maximum number of concurrent background jobs. RocksDB splits two into one flush and one compaction.
 const BACKGROUND_JOBS_MAX: i32 = 2;
-/// Maximum number of open SST files. Beyond it, the least used are closed.
-const OPEN_FILES_MAX: i32 = 512;
+/// Maximum number of open SST files, regardless of the open file limit.
+const OPEN_FILES_MAX: u16 = 512;
 /// Number of level-0 SST files that triggers a compaction of a family. A compaction rewrites all
 /// overlapping files, which is nearly all of them when writes are scattered. Each uncompacted file adds
 /// one filter check to a read.
@@ -172,7 +173,8 @@ pub(super) fn database_options() -> Options {
     options.set_atomic_flush(true);
     options.set_db_write_buffer_size(MEMTABLES_BYTES_MAX);
     options.set_max_background_jobs(BACKGROUND_JOBS_MAX);
-    options.set_max_open_files(OPEN_FILES_MAX);
+    let open_file_limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    options.set_max_open_files(sst_files_max(open_file_limit).into());
     options.set_bytes_per_sync(WRITE_BACK_BYTES);
     options.set_skip_stats_update_on_db_open(true);
     options.set_stats_dump_period_sec(0);
@@ -185,6 +187,12 @@ pub(super) fn database_options() -> Options {
         return options.get_options_from_string("allow_fallocate=false").unwrap();
     }
     options
+}
+
+/// Returns how many SST files the store keeps open under this open file limit. Beyond that, the least used are
+/// closed.
+pub fn sst_files_max(open_file_limit: u64) -> u16 {
+    u16::try_from(open_file_limit / 4).map_or(OPEN_FILES_MAX, |files| files.min(OPEN_FILES_MAX))
 }
 
 /// Options per column family; clones share the block cache.

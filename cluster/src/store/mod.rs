@@ -88,6 +88,7 @@ use steps::step;
 pub(crate) use error::StoreError;
 pub use flusher::StorageCounts;
 pub(crate) use identity::NodeIdentity;
+pub use layout::sst_files_max;
 pub(crate) use log::LogStore;
 pub(crate) use machine::Machine;
 pub(crate) use peer_acks::{LoadedPeerAcks, PeerAcksFile};

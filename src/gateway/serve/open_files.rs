@@ -1,4 +1,4 @@
-//! Raises the open file limit. Storage needs hundreds of descriptors, and each client connection needs one.
+//! Raises the open file limit. [`peat_gateway_host::open_files`] divides it among the node's components.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;

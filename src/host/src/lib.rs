@@ -4,6 +4,8 @@ pub mod clock;
 mod compat;
 pub mod environment;
 pub mod exit;
+pub mod memory;
+pub mod open_files;
 pub mod parent;
 pub mod private_file;
 pub mod secret;
