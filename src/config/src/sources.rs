@@ -98,6 +98,10 @@ fn as_text(setting: &Setting, value: &Toml) -> Result<String, &'static str> {
     }
 }
 
+/// A setting that is deliberately named like a service link. Releases without the setting therefore ignore it,
+/// and the chart can set it for any image.
+const MESH_SERVICE_PORTS: &str = "PEAT_MESH_SERVICE_PORTS";
+
 /// Reads `PEAT_*` variables. An unknown name is reported, so that a typo doesn't go unnoticed.
 pub(super) fn read_variables<'v>(
     given: &mut RawConfig,
@@ -111,7 +115,7 @@ pub(super) fn read_variables<'v>(
         }
         if !name.starts_with("PEAT_")
             || OTHER_VARIABLES.contains(&name.as_str())
-            || is_service_link(name, value)
+            || (is_service_link(name, value) && name != MESH_SERVICE_PORTS)
         {
             continue;
         }

@@ -1,7 +1,8 @@
 //! Reports whether the gateway has all data that a formation's devices hold and, if not, what is missing.
 //!
 //! Only the leader observes meshes, so only the leader has this information. Every node polls it and caches
-//! the report. A formation that is missing from a fresh report is `unknown`, never `complete`.
+//! the report. A formation that is missing from a fresh report is `unknown`, never `complete`. The only gap
+//! that each node adds by itself is a port outside the [`PortRange`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,12 +13,13 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::{Formation, FormationStatus};
 
 use super::access::Operation;
+use super::port_range::PortRange;
 use super::scope::{PageCursor, Scope};
 use super::store::Store;
 use super::vitals::{MemberQuery, Nodes};
 use super::{Call, Error, Page, Reply};
 
-/// Maximum age of a cached report. Longer than a poll that waits for an unreachable member.
+/// Maximum age of a cached report. Longer than a poll that waits for an unreachable leader.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The leader's latest report, keyed by organization and formation, and the time it was received.
@@ -58,17 +60,40 @@ fn unknown((org_id, app_id): (String, String)) -> FormationCompleteness {
     }
 }
 
+/// Adds the only gap with its reason, keeping the gaps ordered by reason.
+fn add_gap(formation: &mut FormationCompleteness, gap: Gap) {
+    formation.status = CompletenessStatus::Incomplete;
+    formation.gap_count += 1;
+    formation.gaps_by_reason.insert(gap.reason, 1);
+    let position = formation.gaps.partition_point(|listed| listed.reason < gap.reason);
+    formation.gaps.insert(position, gap);
+}
+
 /// Reports whether the gateway has all of each formation's data.
 #[derive(Clone)]
 pub struct Completeness {
     store: Store,
     nodes: Nodes,
+    port_range: PortRange,
     cache: Arc<Cache>,
 }
 
 impl Completeness {
-    pub(crate) fn new(store: Store, nodes: Nodes) -> Self {
-        Self { store, nodes, cache: Arc::default() }
+    pub(crate) fn new(store: Store, nodes: Nodes, port_range: PortRange) -> Self {
+        Self { store, nodes, port_range, cache: Arc::default() }
+    }
+
+    /// Describes the limits that keep devices from reaching a formation, each with its remedy.
+    pub fn warnings(&self, formation: &Formation) -> Vec<String> {
+        let is_active = formation.status == FormationStatus::Active;
+        let held_back = self.cache.read(|report| {
+            let key = (formation.org_id.as_str().to_owned(), formation.app_id.as_str().to_owned());
+            let gaps = &report.get(&key)?.gaps;
+            gaps.iter().find(|gap| is_active && gap.reason == GapReason::OpenFileLimit).cloned()
+        });
+        // The port isn't read from the cache, which doesn't have a formation that was just created.
+        let gaps = held_back.into_iter().chain(self.port_range.gap(formation));
+        gaps.map(|gap| format!("{}; {}", gap.detail, gap.remedy)).collect()
     }
 
     /// Lists the completeness of the active formations visible to the caller, starting after `after`.
@@ -109,13 +134,19 @@ impl Completeness {
     /// # Errors
     /// This node's state can't be read.
     pub async fn refresh(&self) -> Result<Vec<FormationCompleteness>, Error> {
+        // Checked first, because formations that are read before the upgrade that assigns slots have none.
+        let has_fixed_ports = self.port_range.is_fixed();
         let active =
             self.store.read_local().await?.read_long(|view| Ok(query::active_formations(view)?));
         let active = active.await?.value;
         let mut reported = if active.is_empty() { Report::new() } else { self.poll_leader().await };
         let all = active.iter().map(|formation| {
             let key = (formation.org_id.as_str().to_owned(), formation.app_id.as_str().to_owned());
-            reported.remove(&key).unwrap_or_else(|| unknown(key))
+            let mut one = reported.remove(&key).unwrap_or_else(|| unknown(key));
+            if has_fixed_ports && let Some(gap) = self.port_range.gap(formation) {
+                add_gap(&mut one, gap);
+            }
+            one
         });
         let all: Vec<_> = all.collect();
         self.cache.replace(all.clone());
@@ -124,14 +155,11 @@ impl Completeness {
 
     /// Returns the leader's report, which is empty if the leader doesn't respond.
     async fn poll_leader(&self) -> Report {
-        let survey =
-            self.nodes.query_all::<Vec<FormationCompleteness>>(MemberQuery::Completeness).await;
         let leader = self.store.leader();
-        let members = survey.into_iter().flat_map(|survey| survey.value);
-        members
-            .filter(|member| Some(member.node_id) == leader)
-            .flat_map(|member| member.answer.unwrap_or_default())
-            .map(|one| ((one.org_id.clone(), one.app_id.clone()), one))
-            .collect()
+        let report: Option<Vec<FormationCompleteness>> =
+            self.nodes.query_leader(MemberQuery::Completeness).await;
+        // A deposed leader's report may be outdated.
+        let report = report.filter(|_| self.store.leader() == leader).unwrap_or_default();
+        report.into_iter().map(|one| ((one.org_id.clone(), one.app_id.clone()), one)).collect()
     }
 }

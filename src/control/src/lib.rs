@@ -42,6 +42,7 @@ pub mod memory;
 pub mod mesh_address;
 pub mod notices;
 pub mod organizations;
+pub mod port_range;
 pub mod presence;
 pub mod providers;
 pub mod rejections;

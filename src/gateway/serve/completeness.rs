@@ -54,6 +54,8 @@ pub(super) async fn watch(service: Service, registry: Registry, notices: Notices
                 if count(&all, CompletenessStatus::Unknown) == 0 {
                     last_known = Instant::now();
                 }
+                notices.set("open_files", exceeded_limit(&all, GapReason::OpenFileLimit));
+                notices.set("mesh_ports", exceeded_limit(&all, GapReason::PortNotExposed));
                 notices.set("completeness", problem(&all, last_known.elapsed() >= UNKNOWN_GRACE));
             }
             Err(error) => tracing::debug!(%error, "failed to read active formations; retrying"),
@@ -119,9 +121,17 @@ fn problem(all: &[FormationCompleteness], includes_unknown: bool) -> Option<Stri
         .then(|| format!("{}; see `peat-gateway formation completeness`", parts.join(", ")))
 }
 
+/// Describes the newest gap with this reason and its remedy. Only for gaps whose text identifies no tenant.
+fn exceeded_limit(all: &[FormationCompleteness], reason: GapReason) -> Option<String> {
+    let gaps = all.iter().flat_map(|one| &one.gaps).filter(|gap| gap.reason == reason);
+    gaps.max_by_key(|gap| gap.since).map(|gap| format!("{}; {}", gap.detail, gap.remedy))
+}
+
 fn label(reason: GapReason) -> &'static str {
     match reason {
         GapReason::FormationUnavailable => "failed to open",
+        GapReason::OpenFileLimit => "held back by the open file limit",
+        GapReason::PortNotExposed => "without an exposed UDP port",
         GapReason::JournalFull => "blocked by a full journal or disk",
         GapReason::HandshakeFailed => "devices that failed the handshake",
         GapReason::DeviceRejected => "devices without a valid certificate",

@@ -3,7 +3,7 @@
 //! Gaps live in the leader's memory. A new leader requests everything from each device, and so
 //! finds them again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -41,6 +41,8 @@ pub struct Gaps(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     formations: BTreeMap<(OrgId, AppId), Tracked>,
+    /// The formations that don't run because of the open file limit.
+    held_back: BTreeMap<(OrgId, AppId), Entry>,
     /// Proposals that are waiting for space, by organization and guard ID.
     stalls: BTreeMap<(OrgId, u64), Entry>,
     last_id: u64,
@@ -120,6 +122,17 @@ impl Gaps {
         Guard { gaps: self.clone(), org: org.clone(), app: None, id }
     }
 
+    /// Replaces the set of formations that are held back because of the open file limit.
+    pub(super) fn hold_back(&self, formations: BTreeSet<(OrgId, AppId)>, detail: &str) {
+        let held_back = &mut self.lock().held_back;
+        let before = std::mem::take(held_back);
+        for key in formations {
+            let entry = Entry::new(detail, remedy(GapReason::OpenFileLimit));
+            let since = before.get(&key).map_or(entry.since, |known| known.since);
+            held_back.insert(key, Entry { since, ..entry });
+        }
+    }
+
     /// Returns a handle to one formation's gaps. It does nothing while the formation isn't tracked.
     pub(super) fn of(&self, org: &OrgId, app: &AppId) -> FormationGaps {
         FormationGaps { all: self.clone(), key: (org.clone(), app.clone()) }
@@ -136,10 +149,12 @@ impl Gaps {
         connected: impl Fn(&OrgId, &AppId) -> Vec<ConnectedPeer>,
     ) -> Vec<FormationCompleteness> {
         let mut state = self.lock();
-        let State { formations, stalls, .. } = &mut *state;
+        let State { formations, held_back, stalls, .. } = &mut *state;
         let affected = formations.values().filter(|tracked| !tracked.gaps.is_empty()).count();
         let listed_max = (LISTED_TOTAL / affected.max(1)).clamp(1, LISTED_MAX);
-        let report = formations.iter_mut().map(|((org, app), tracked)| {
+        // A formation that has just been held back is tracked until its task exits.
+        let running = formations.iter_mut().filter(|(key, _)| !held_back.contains_key(key));
+        let report = running.map(|((org, app), tracked)| {
             let peers = connected(org, app);
             tracked.prune(now, &peers);
             let stall = stalls.range((org.clone(), 0)..=(org.clone(), u64::MAX)).next();
@@ -172,7 +187,16 @@ impl Gaps {
                 gaps,
             }
         });
-        report.collect()
+        let held_back = held_back.iter().map(|((org, app), entry)| FormationCompleteness {
+            org_id: org.as_str().to_owned(),
+            app_id: app.as_str().to_owned(),
+            status: CompletenessStatus::Incomplete,
+            documents_behind: 0,
+            gap_count: 1,
+            gaps_by_reason: [(GapReason::OpenFileLimit, 1)].into(),
+            gaps: vec![gap((GapReason::OpenFileLimit, &(None, None), entry))],
+        });
+        report.chain(held_back).collect()
     }
 }
 
@@ -327,6 +351,11 @@ fn remedy(reason: GapReason) -> &'static str {
         GapReason::FormationUnavailable => {
             "free the formation's UDP port on the leader, or restore access to the key that encrypts its genesis"
         }
+        GapReason::OpenFileLimit => {
+            "raise the hard limit on every node (`ulimit -Hn`, or `LimitNOFILE` in systemd) and restart it, or \
+             suspend or delete other formations"
+        }
+        GapReason::PortNotExposed => "expose the formation's UDP port",
         GapReason::JournalFull => {
             "fix or delete the sink that lags (`sink status`), raise the quota (`org update --max-journal-bytes`), \
              or free disk space"

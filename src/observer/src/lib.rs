@@ -21,6 +21,7 @@ mod formation;
 mod gaps;
 mod journal;
 mod link;
+mod memory;
 mod metrics;
 mod observation;
 mod observer;
@@ -43,6 +44,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use formation::Admission;
 use journal::leader::LeaderJournal;
 use journal::proposer::Proposer;
 use organization::Organization;
@@ -52,6 +54,7 @@ pub use gaps::Gaps;
 pub use link::peer_errors::PeerErrors;
 pub use link::peers::{ConnectedPeer, Peers};
 pub use link::ports::Ports;
+pub use memory::MemoryBudget;
 pub use metrics::Metrics;
 pub use observer::Observer;
 
@@ -66,11 +69,13 @@ const REREAD_DELAY: Duration = Duration::from_millis(500);
 /// Observes every active formation until `work.shutdown` is canceled and all connections have closed.
 ///
 /// A formation that fails to open (its genesis can't be decrypted, or no UDP port is free) is retried without
-/// blocking the others. Returns within two seconds after shutdown.
+/// blocking the others. Formations that exceed the open file limit are held back. Returns within two seconds
+/// after shutdown.
 pub async fn run(work: LeaderWork, observer: Observer) {
     let mut changes = work.handle.changes();
     let mut organizations: BTreeMap<OrgId, Observed> = BTreeMap::new();
     let mut tasks = JoinSet::new();
+    let mut admission = Admission::new(&observer);
     let mut seen = None;
     loop {
         let newest = changes.borrow_and_update().formations;
@@ -78,6 +83,7 @@ pub async fn run(work: LeaderWork, observer: Observer) {
         if seen != Some(newest) {
             match query::active_formations(&work.handle.local_view()) {
                 Ok(formations) => {
+                    let formations = admission.admit(formations);
                     reconcile(&mut organizations, &mut tasks, formations, &work, &observer);
                     seen = Some(newest);
                 }

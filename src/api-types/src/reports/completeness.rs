@@ -42,6 +42,10 @@ impl CompletenessStatus {
 pub enum GapReason {
     /// The formation's genesis or UDP port can't be opened.
     FormationUnavailable,
+    /// The formation is held back, because the leader's open file limit is too low for all formations.
+    OpenFileLimit,
+    /// Devices can't connect, because the formation has no UDP port in the exposed range.
+    PortNotExposed,
     /// The organization's journal is at its quota, or the disk is full.
     JournalFull,
     /// A device failed to authenticate.
@@ -69,6 +73,8 @@ impl GapReason {
     pub fn name(self) -> &'static str {
         match self {
             Self::FormationUnavailable => "formation_unavailable",
+            Self::OpenFileLimit => "open_file_limit",
+            Self::PortNotExposed => "port_not_exposed",
             Self::JournalFull => "journal_full",
             Self::HandshakeFailed => "handshake_failed",
             Self::DeviceRejected => "device_rejected",
@@ -96,7 +102,8 @@ pub struct Gap {
     pub detail: String,
     /// How to fix it.
     pub remedy: String,
-    /// Unix time in ms at which the current leader first saw the gap.
+    /// Unix time in ms at which the current leader first saw the gap. For `port_not_exposed`, the formation's
+    /// creation time.
     pub since: u64,
 }
 
