@@ -22,7 +22,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use iroh::endpoint::{Connection, ConnectionError, RecvStream};
+use iroh::endpoint::{Connection, ConnectionError, RecvStream, SendStream};
 use tokio::io::{AsyncRead, AsyncReadExt as _, copy, sink};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
@@ -85,48 +85,84 @@ pub enum NoResponse {
 
 /// Serves one device until it closes the connection or a timeout expires.
 pub(crate) async fn admit(connection: Connection, enroll: &dyn Enroll) {
-    let from = remote_address(&connection);
-    match serve(&connection, enroll, from).await {
-        Ok(()) => connection.close(0_u32.into(), b"enrolment ended"),
-        Err(error) => {
-            tracing::debug!(error = &*error, ?from, "lost connection to an enrolling device");
-            connection.close(0_u32.into(), b"no enrolment request came");
+    if let Some(request) = ReceivedRequest::read(connection).await {
+        request.serve(enroll).await;
+    }
+}
+
+/// A request, valid or not, that has yet to be verified and responded to.
+pub(crate) struct ReceivedRequest {
+    connection: Connection,
+    from: Option<SocketAddr>,
+    send: SendStream,
+    receive: RecvStream,
+    request: Result<EnrollmentRequest, EnrollmentError>,
+}
+
+impl ReceivedRequest {
+    /// Reads a device's request. If none arrives in time, closes the connection and returns `None`.
+    pub(crate) async fn read(connection: Connection) -> Option<Self> {
+        let from = remote_address(&connection);
+        let receiving = async {
+            let (send, mut receive) = connection.accept_bi().await?;
+            let message = match read_message(&mut receive).await {
+                // The device finished its stream early, which counts as a malformed request.
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                    Err(EnrollmentError::Truncated { field: "announced length" })
+                }
+                read => read?,
+            };
+            Ok::<_, Box<dyn Error + Send + Sync>>((send, receive, message))
+        };
+        let received = timeout(REQUEST_TIMEOUT, receiving).await;
+        match received.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok((send, receive, message)) => {
+                let request = message.and_then(|message| EnrollmentRequest::decode(&message));
+                Some(Self { connection, from, send, receive, request })
+            }
+            Err(error) => {
+                abandon(&connection, &*error, from);
+                None
+            }
+        }
+    }
+
+    /// Returns the ID of the mesh that the device wants to join, or `None` if the request is malformed.
+    pub(crate) fn mesh_id(&self) -> Option<&str> {
+        Some(&self.request.as_ref().ok()?.application().mesh_id)
+    }
+
+    pub(crate) fn connection(&self) -> &Connection {
+        &self.connection
+    }
+
+    /// Responds, and waits until the device closes the connection or a timeout expires.
+    pub(crate) async fn serve(self, enroll: &dyn Enroll) {
+        let Self { connection, from, mut send, receive, request } = self;
+        let response = respond(request, enroll, from).await;
+        let responding = async {
+            send.write_all(&framed(&response.encode())).await?;
+            send.finish()?;
+            discard(receive).await;
+            connection.closed().await;
+            Ok::<_, Box<dyn Error + Send + Sync>>(())
+        };
+        // It isn't an error if the device doesn't close the connection in time.
+        match timeout(CLOSE_TIMEOUT, responding).await.unwrap_or(Ok(())) {
+            Ok(()) => connection.close(0_u32.into(), b"enrolment ended"),
+            Err(error) => abandon(&connection, &*error, from),
         }
     }
 }
 
-async fn serve(
-    connection: &Connection,
-    enroll: &dyn Enroll,
-    from: Option<SocketAddr>,
-) -> Result<(), Box<dyn Error + Send + Sync>> {
-    let receiving = async {
-        let (send, mut receive) = connection.accept_bi().await?;
-        let request = match read_message(&mut receive).await {
-            // The device finished its stream early, which counts as a malformed request.
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                Err(EnrollmentError::Truncated { field: "announced length" })
-            }
-            read => read?,
-        };
-        Ok::<_, Box<dyn Error + Send + Sync>>((send, receive, request))
-    };
-    let (mut send, receive, request) = timeout(REQUEST_TIMEOUT, receiving).await??;
-    let response = respond(request, enroll, from).await;
-    let responding = async {
-        send.write_all(&framed(&response.encode())).await?;
-        send.finish()?;
-        discard(receive).await;
-        connection.closed().await;
-        Ok(())
-    };
-    // It isn't an error if the device doesn't close the connection in time.
-    timeout(CLOSE_TIMEOUT, responding).await.unwrap_or(Ok(()))
+fn abandon(connection: &Connection, error: &(dyn Error + 'static), from: Option<SocketAddr>) {
+    tracing::debug!(error, ?from, "lost connection to an enrolling device");
+    connection.close(0_u32.into(), b"no enrolment request came");
 }
 
 /// Returns the response to a message, whether or not it is valid.
 async fn respond(
-    message: Result<Zeroizing<Vec<u8>>, EnrollmentError>,
+    request: Result<EnrollmentRequest, EnrollmentError>,
     enroll: &dyn Enroll,
     from: Option<SocketAddr>,
 ) -> EnrollmentResponse {
@@ -134,7 +170,7 @@ async fn respond(
         enroll.refused(&why, from);
         EnrollmentResponse::denied(why.to_string(), timestamp_ms)
     };
-    let request = match message.and_then(|message| EnrollmentRequest::decode(&message)) {
+    let request = match request {
         Ok(request) => request,
         // An unreadable request has no timestamp.
         Err(error) => return deny(error, 0),

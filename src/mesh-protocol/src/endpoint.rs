@@ -16,25 +16,23 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use iroh::endpoint::{Connection, ConnectionError, Incoming, QuicTransportConfig, presets};
+use iroh::endpoint::{Connection, ConnectionError, QuicTransportConfig, presets};
 use iroh::{Endpoint, EndpointAddr, EndpointId, RelayMode, SecretKey, TransportAddr};
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::admission::{self, ENROLLMENTS_MAX, Enroll, NoResponse};
-use crate::bundle::CertificateBundle;
-use crate::clock::now_ms;
+pub use crate::acceptor::Acceptor;
+use crate::admission::{self, NoResponse};
 use crate::dialect::Dialect;
 use crate::enrollment::{ENROLL_ALPN, EnrollmentRequest, EnrollmentResponse};
 use crate::formation_key::FormationKey;
-use crate::handshake::{self, HANDSHAKE_STEP_TIMEOUT, HandshakeError};
-use crate::handshake_slots::HandshakeSlots;
+use crate::handshake;
 pub use crate::handshake_slots::{HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS_MAX};
-use crate::link::{Link, remote_address};
+use crate::link::Link;
 pub use crate::link_error::{
     AUTHENTICATION_TIMEOUT, CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER,
     LinkError,
 };
+use crate::shared_endpoint::Route;
 
 #[doc(hidden)]
 pub use crate::compat::endpoint::*;
@@ -66,7 +64,7 @@ const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 pub const UNAUTHENTICATED_WINDOW_BYTES: u32 = 128 << 10;
 
 const AUTH_FAILED_REASON: &[u8] = b"formation auth failed";
-const CERTIFICATE_REQUIRED_REASON: &[u8] = b"certificate required";
+pub(crate) const CERTIFICATE_REQUIRED_REASON: &[u8] = b"certificate required";
 
 /// A peer's identity and addresses.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -92,6 +90,8 @@ pub struct BindError {
 #[derive(Clone, Debug)]
 pub struct MeshEndpoint {
     endpoint: Endpoint,
+    /// Set if other formations share `endpoint`.
+    route: Option<Arc<Route>>,
 }
 
 impl MeshEndpoint {
@@ -131,7 +131,12 @@ impl MeshEndpoint {
             builder = builder.bind_addr(address).map_err(|error| failed(Box::new(error)))?;
         }
         let endpoint = builder.bind().await.map_err(|error| failed(Box::new(error)))?;
-        Ok(Self { endpoint })
+        Ok(Self { endpoint, route: None })
+    }
+
+    /// Returns one formation's view of a shared endpoint.
+    pub(crate) fn with_route(&self, route: Route) -> Self {
+        Self { endpoint: self.endpoint.clone(), route: Some(Arc::new(route)) }
     }
 
     /// Returns the raw QUIC endpoint, which does no formation handshake.
@@ -224,163 +229,16 @@ impl MeshEndpoint {
     /// Returns an acceptor for this endpoint. One is enough; several would split the incoming peers.
     #[must_use]
     pub fn acceptor(&self, key: FormationKey) -> Acceptor {
-        Acceptor {
-            endpoint: self.endpoint.clone(),
-            key,
-            certified: None,
-            enroll: None,
-            handshakes: JoinSet::new(),
-            slots: HandshakeSlots::default(),
-            enrollments: JoinSet::new(),
-        }
+        Acceptor::new(self.endpoint.clone(), self.route.clone(), key)
     }
 
-    /// Closes every connection and waits up to a few seconds for the peers to be notified.
+    /// Closes every connection and waits up to a few seconds for the peers to be notified. While other
+    /// formations share the endpoint, this only stops accepting, and the caller must drop its links.
     pub async fn close(&self) {
-        self.endpoint.close().await;
-    }
-}
-
-/// Accepts peers, with up to [`HANDSHAKES_MAX`] concurrent handshakes so that a slow peer doesn't delay
-/// others. Dropping the acceptor aborts in-flight handshakes and enrollments.
-#[derive(Debug)]
-pub struct Acceptor {
-    endpoint: Endpoint,
-    key: FormationKey,
-    certified: Option<Arc<CertificateBundle>>,
-    enroll: Option<Arc<dyn Enroll>>,
-    handshakes: JoinSet<Result<HandshakeOutcome, LinkError>>,
-    slots: HandshakeSlots,
-    enrollments: JoinSet<()>,
-}
-
-/// An accepted connection, from an authenticated member or from a device that wants to enroll.
-enum HandshakeOutcome {
-    /// A peer that proved in the handshake that it knows the formation's secret.
-    Member(Connection, Dialect),
-    /// A device that requests enrollment.
-    Applicant(Connection),
-    /// A peer that connected and failed to authenticate.
-    Failed(EndpointId, LinkError),
-}
-
-impl Acceptor {
-    /// Also accepts enrollment requests, which `enroll` decides.
-    #[must_use]
-    pub fn with_enrollment(mut self, enroll: Arc<dyn Enroll>) -> Self {
-        self.endpoint.set_alpns(vec![SYNC_ALPN.to_vec(), ENROLL_ALPN.to_vec()]);
-        self.enroll = Some(enroll);
-        self
-    }
-
-    /// Accepts only members whose endpoint ID has a valid certificate in this bundle. Peers don't present
-    /// certificates on the connection, so the bundle must already contain them. Enrolling devices don't need
-    /// a certificate.
-    #[must_use]
-    pub fn require_certificates(mut self, certified: Arc<CertificateBundle>) -> Self {
-        self.certified = Some(certified);
-        self
-    }
-
-    /// Returns the next authenticated peer or handshake error, or `None` once the endpoint is closed.
-    /// Enrollments continue in the meantime. Cancel-safe.
-    pub async fn accept(&mut self) -> Option<Result<Link, LinkError>> {
-        Some(self.accept_identified().await?.map_err(|(_, error)| error))
-    }
-
-    /// Like [`Acceptor::accept`], but an error includes the peer's endpoint ID if the QUIC connection was
-    /// established.
-    pub async fn accept_identified(
-        &mut self,
-    ) -> Option<Result<Link, (Option<EndpointId>, LinkError)>> {
-        let accepted = self.next_handshake().await?;
-        Some(accepted.map(|(connection, dialect)| Link::start(connection, dialect)))
-    }
-
-    async fn next_handshake(
-        &mut self,
-    ) -> Option<Result<(Connection, Dialect), (Option<EndpointId>, LinkError)>> {
-        loop {
-            let has_room = self.slots.has_capacity();
-            tokio::select! {
-                Some(done) = self.handshakes.join_next_with_id() => {
-                    let (id, outcome) =
-                        done.unwrap_or_else(|error| (error.id(), Err(LinkError::Broken(error))));
-                    self.slots.free(id);
-                    match outcome {
-                        Ok(HandshakeOutcome::Member(connection, dialect)) => {
-                            return Some(Ok((connection, dialect)));
-                        }
-                        Ok(HandshakeOutcome::Applicant(connection)) => self.admit(connection),
-                        Ok(HandshakeOutcome::Failed(peer, error)) => return Some(Err((Some(peer), error))),
-                        Err(error) => return Some(Err((None, error))),
-                    }
-                }
-                Some(_) = self.enrollments.join_next() => {}
-                incoming = self.endpoint.accept(), if has_room => {
-                    let Some((incoming, address)) = self.slots.admit(incoming?) else { continue };
-                    let outcome = authenticate(incoming, self.key.clone(), self.certified.clone());
-                    let handshake = self.handshakes.spawn(async {
-                        timeout(AUTHENTICATION_TIMEOUT, outcome).await.unwrap_or(Err(LinkError::TooSlow))
-                    });
-                    self.slots.take(handshake.id(), address);
-                }
-            }
+        if self.route.as_ref().is_none_or(|route| route.leave()) {
+            self.endpoint.close().await;
         }
     }
-
-    fn admit(&mut self, connection: Connection) {
-        match &self.enroll {
-            Some(enroll) if self.enrollments.len() < ENROLLMENTS_MAX => {
-                let enroll = Arc::clone(enroll);
-                self.enrollments.spawn(async move { admission::admit(connection, &*enroll).await });
-            }
-            _ => connection.close(0_u32.into(), b"too many enrolments at once; try again"),
-        }
-    }
-}
-
-/// Authenticates one incoming peer.
-async fn authenticate(
-    incoming: Incoming,
-    key: FormationKey,
-    certified: Option<Arc<CertificateBundle>>,
-) -> Result<HandshakeOutcome, LinkError> {
-    let timed_out = |step| LinkError::Handshake(HandshakeError::Timeout { step });
-    let connection = timeout(HANDSHAKE_STEP_TIMEOUT, incoming.into_future())
-        .await
-        .map_err(|_| timed_out("connection"))?
-        .map_err(|error| LinkError::Connection(Box::new(error)))?;
-    if connection.alpn() == ENROLL_ALPN {
-        return Ok(HandshakeOutcome::Applicant(connection));
-    }
-    let peer = connection.remote_id();
-    if certified.is_some_and(|bundle| bundle.validate_peer(peer.as_bytes(), now_ms()).is_none()) {
-        connection.close(CLOSE_CERTIFICATE_REQUIRED.into(), CERTIFICATE_REQUIRED_REASON);
-        return Err(LinkError::NotCertified { peer });
-    }
-    let mut dialect = Dialect::default();
-    let authenticated = async {
-        let mute = || {
-            let address = remote_address(&connection);
-            let address = address.map_or_else(|| "nowhere".to_owned(), |found| found.to_string());
-            LinkError::Mute { peer, address }
-        };
-        let (mut send, mut receive) =
-            timeout(FIRST_MESSAGE_TIMEOUT, connection.accept_bi()).await.map_err(|_| mute())??;
-        dialect = match handshake::accept(&mut send, &mut receive, &key).await {
-            Err(HandshakeError::Malformed { step: "preamble", .. }) => return Err(mute()),
-            result => result?,
-        };
-        // The stream can't already be closed, because nothing else holds this half.
-        drop(send.finish());
-        Ok(())
-    };
-    let authenticated = authenticated.await;
-    Ok(match close_on_error(connection, authenticated) {
-        Ok(connection) => HandshakeOutcome::Member(connection, dialect),
-        Err(error) => HandshakeOutcome::Failed(peer, error),
-    })
 }
 
 /// Returns the sockets to bind for an address. An unspecified address yields one per available IP family.
@@ -396,7 +254,7 @@ fn sockets(bind: SocketAddr) -> Vec<SocketAddr> {
 }
 
 /// Returns the connection if the handshake succeeded, and closes it otherwise.
-fn close_on_error(
+pub(crate) fn close_on_error(
     connection: Connection,
     authenticated: Result<(), LinkError>,
 ) -> Result<Connection, LinkError> {

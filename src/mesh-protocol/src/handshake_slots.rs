@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 
+use iroh::EndpointId;
 use iroh::endpoint::{Incoming, IncomingAddr};
 use tokio::task::Id;
 
@@ -12,43 +13,66 @@ pub const HANDSHAKES_MAX: usize = 64;
 /// seconds for a slot, and then has to dial again.
 pub const HANDSHAKES_PER_ADDRESS_MAX: usize = 16;
 
-/// The in-flight handshakes, each with the address of its peer.
-#[derive(Debug, Default)]
+/// Identifies a peer for the purpose of limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// The peer's address, until QUIC has authenticated it.
+    Address(IpAddr),
+    /// The peer's key, for a connection that a shared endpoint has routed.
+    Key(EndpointId),
+}
+
+/// The in-flight handshakes, each with its source.
+#[derive(Debug)]
 pub(crate) struct HandshakeSlots {
-    taken: HashMap<Id, IpAddr>,
+    taken: HashMap<Id, Source>,
+    total_max: usize,
+    per_source_max: usize,
 }
 
 impl HandshakeSlots {
+    pub(crate) fn new(total_max: usize, per_source_max: usize) -> Self {
+        Self { taken: HashMap::new(), total_max, per_source_max }
+    }
+
     pub(crate) fn has_capacity(&self) -> bool {
-        self.taken.len() < HANDSHAKES_MAX
+        self.taken.len() < self.total_max
+    }
+
+    pub(crate) fn has_capacity_for(&self, source: Source) -> bool {
+        self.count(source) < self.per_source_max
+    }
+
+    fn count(&self, source: Source) -> usize {
+        self.taken.values().filter(|taken| **taken == source).count()
     }
 
     /// Returns the connection and its address if the peer may start its handshake. Otherwise the peer is
     /// ignored or required to validate its address, and retries on its own for a while.
-    pub(crate) fn admit(&self, incoming: Incoming) -> Option<(Incoming, IpAddr)> {
+    pub(crate) fn admit(&self, incoming: Incoming) -> Option<(Incoming, Source)> {
         let address = match incoming.remote_addr() {
             IncomingAddr::Ip(address) => network(address.ip()),
             // There are neither relays nor other transports here.
             _ => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         };
-        let from_address = self.taken.values().filter(|taken| **taken == address).count();
+        let from_address = self.count(Source::Address(address));
         // Once half of the slots are in use, a peer must first validate its address.
-        let is_crowded = self.taken.len() >= HANDSHAKES_MAX / 2
-            || from_address >= HANDSHAKES_PER_ADDRESS_MAX / 2;
+        let is_crowded =
+            self.taken.len() >= self.total_max / 2 || from_address >= self.per_source_max / 2;
         if is_crowded && !incoming.remote_addr_validated() {
             // A retry fails only if the address is already validated.
             drop(incoming.retry());
             return None;
         }
-        if from_address >= HANDSHAKES_PER_ADDRESS_MAX {
+        if from_address >= self.per_source_max {
             incoming.ignore();
             return None;
         }
-        Some((incoming, address))
+        Some((incoming, Source::Address(address)))
     }
 
-    pub(crate) fn take(&mut self, handshake: Id, address: IpAddr) {
-        self.taken.insert(handshake, address);
+    pub(crate) fn take(&mut self, handshake: Id, source: Source) {
+        self.taken.insert(handshake, source);
     }
 
     pub(crate) fn free(&mut self, handshake: Id) {

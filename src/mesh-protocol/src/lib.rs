@@ -18,6 +18,7 @@
 //! bytes. [`node`] simulates a device. It behaves like released peat-mesh versions, including their rate
 //! limits, so that tests and `peat-gateway mesh-node` have a realistic peer.
 
+mod acceptor;
 pub mod admission;
 pub mod announcement;
 pub mod batch;
@@ -47,5 +48,6 @@ pub mod node;
 pub mod patches;
 pub mod policy;
 mod reader;
+pub mod shared_endpoint;
 pub mod tombstone;
 pub mod value_wrapper;
