@@ -30,11 +30,15 @@ mod delivery;
 mod dev_command;
 mod durability;
 mod enrollment;
+mod formation_limits;
+mod group_commit;
 mod house;
+mod idle;
 #[cfg(feature = "vault")]
 mod key_providers;
 mod key_rotation;
 mod membership;
+mod memory;
 mod mesh_enrollment;
 mod netns;
 mod overload;
@@ -44,6 +48,7 @@ mod process_environment;
 mod released_peers;
 mod rotation;
 mod secrets;
+mod shared_port;
 #[cfg(feature = "oidc")]
 mod sign_in;
 mod stateful_set;

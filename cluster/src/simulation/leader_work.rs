@@ -193,6 +193,7 @@ pub(super) fn set_up(registers: usize) -> Vec<Envelope> {
         genesis: SealedSecret { envelope: vec![9; 8], record_version: 1 },
         static_peers: Vec::new(),
         enrollment: None,
+        shared_port_key: None,
     }));
     commands.push(Command::CreateSink(CreateSink {
         org_id: org(),

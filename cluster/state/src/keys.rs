@@ -230,6 +230,14 @@ pub fn audit(chain: Option<&OrgId>, number: u64) -> Vec<u8> {
     of_chain(chain).number(number).into_bytes()
 }
 
+/// The record ID to which the gateway's encrypted key on the shared port is bound.
+pub const SHARED_PORT_SECRET: &str = "shared_port";
+
+/// Returns the key of the only row in [`crate::Space::SharedPortKey`]. No organization owns it.
+pub fn shared_port_key() -> Vec<u8> {
+    of_chain(None).text(SHARED_PORT_SECRET).into_bytes()
+}
+
 /// The record ID to which the encrypted secrets of the audit log are bound.
 pub const AUDIT_SECRET: &str = "audit";
 /// The component after the owner in the keys of [`AuditMark::Forwarded`].

@@ -132,6 +132,9 @@ spaces! {
     /// key: lowercased `org`; value: the organization's ID in its original case. Only for organizations
     /// created since version 6.
     OrganizationName = 0x2c in Records, "organization_name";
+    /// key: [`crate::keys::shared_port_key`]; value: [`crate::record::SealedSecret`]: the gateway's private key on
+    /// the shared port. Never deleted, because devices are configured with the public key. Since version 8.
+    SharedPortKey = 0x2d in Records, "shared_port_key";
     /// key: `principal key`; value: [`crate::record::IdempotencyRecord`].
     Idempotency = 0x30 in Records, "idempotency";
     /// key: be64 expiry time in ms + `principal key`; value: empty. Finds expired records in O(1).
@@ -205,6 +208,7 @@ spaces! {
 pub const SEALED: &[Space] = &[
     Space::Genesis,
     Space::SinkCredentials,
+    Space::SharedPortKey,
     Space::ProviderSecret,
     Space::AuditKey,
     Space::ForwardingCredentials,

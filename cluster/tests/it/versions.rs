@@ -49,6 +49,7 @@ async fn create_formation(handle: &Handle, app: &str, mesh_id: &str) -> Formatio
         genesis: SealedSecret { envelope: vec![1], record_version: 1 },
         static_peers: Vec::new(),
         enrollment: None,
+        shared_port_key: None,
     });
     let committed = handle.propose(&Envelope::new(actor(), command), TIMEOUT).await.unwrap();
     match committed.outcome {

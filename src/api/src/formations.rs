@@ -30,8 +30,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
     let revision = reply.value.revision;
-    let addresses = api.service.formations.mesh_addresses();
-    ApiResponse::of(reply, |formation| formation_view(formation, addresses)).tagged(revision)
+    ApiResponse::of(reply, |formation| formation_view(formation, &api.service)).tagged(revision)
 }
 
 /// Lists an organization's formations by ID.
@@ -54,8 +53,7 @@ async fn list_formations(
         let cursor = cursor_after(last.app_id.as_str());
         format!("/orgs/{org}/formations?limit={limit}&cursor={cursor}")
     });
-    let addresses = api.service.formations.mesh_addresses();
-    let to_view = |formation| formation_view(formation, addresses);
+    let to_view = |formation| formation_view(formation, &api.service);
     Ok(ApiResponse::of(reply, |page| page.items.into_iter().map(to_view).collect())
         .with_next_page(next))
 }
@@ -81,12 +79,16 @@ async fn create_formation(
         static_peers: body.static_peers,
         enrollment: body.enrollment.map(|body| enrollment_changes(body).apply_to_defaults()),
     };
-    let (service, call) = (&api.service, &request.call);
+    let formations = match body.shared_port {
+        true => api.service.formations.on_shared_port(),
+        false => api.service.formations.clone(),
+    };
+    let call = &request.call;
     let created = match (body.genesis, body.shared_key, body.device_app_id) {
-        (None, None, None) => service.formations.create(call, &org, new).await?,
-        (Some(genesis), None, None) => service.formations.import(call, &org, new, &genesis).await?,
+        (None, None, None) => formations.create(call, &org, new).await?,
+        (Some(genesis), None, None) => formations.import(call, &org, new, &genesis).await?,
         (None, Some(key), device_app_id) => {
-            service.formations.attach(call, &org, new, &SharedKey { key, device_app_id }).await?
+            formations.attach(call, &org, new, &SharedKey { key, device_app_id }).await?
         }
         _ => {
             let detail = "send either `genesis`, or `shared_key` with an optional `device_app_id`";

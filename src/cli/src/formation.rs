@@ -112,6 +112,10 @@ enum Verb {
         /// The devices' app ID, if it differs from the formation's ID
         #[arg(long, value_name = "ID", requires = "shared_key_file")]
         device_app_id: Option<String>,
+        /// Use the UDP port that formations share instead of a dedicated one. Every device then needs a
+        /// certificate and must dial the gateway; can't be changed later
+        #[arg(long)]
+        shared_port: bool,
     },
     /// List the organization's formations
     List,
@@ -191,6 +195,7 @@ const COLUMNS: &[Column] = columns! { FormationView:
 /// Additional fields shown for a single formation.
 const DETAIL_COLUMNS: &[Column] = columns! { FormationView:
     ("MESH PORT", mesh_port),
+    ("SHARED PORT", shared_port),
     ("MESH ADDRESSES", mesh_addresses),
     ("CERTIFICATE LIFETIME", enrollment.certificate_validity_ms),
     ("SHARES SECRET", enrollment.shares_secret),
@@ -241,6 +246,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             genesis_file,
             shared_key_file,
             device_app_id,
+            shared_port,
         } => {
             let genesis = genesis_file.as_deref().map(read_genesis).transpose()?;
             let shared_key =
@@ -253,6 +259,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 genesis: genesis.map(SecretText::new),
                 shared_key: shared_key.map(|key| SecretText::new(key.as_str())),
                 device_app_id,
+                shared_port,
             };
             requests::create_formation(org, &body)
         }
@@ -278,7 +285,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             requests::resume_formation(org, target.app).if_match(target.if_match)
         }
     };
-    context.show(request, &[COLUMNS, DETAIL_COLUMNS].concat()).await
+    let formation = context.client.send(request).await?.into_json();
+    context.print_record(&[COLUMNS, DETAIL_COLUMNS].concat(), &formation)?;
+    // Written to standard error, so that a script that discards or parses the output shows them too.
+    for warning in field!(FormationView: warnings).items(&formation) {
+        eprintln!("warning: {}", output::full_cell(Some(warning)));
+    }
+    Ok(())
 }
 
 /// Prints the gateway's endpoint ID, without the secrets in the same response.

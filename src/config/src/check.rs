@@ -22,6 +22,10 @@ const DISK_STALL_MS_MIN: u64 = 100;
 const DISK_FREE_PERCENT_MAX: u64 = 50;
 /// Minimum log size limit: a few maximum-size entries, plus room to purge incrementally.
 const LOG_MIB_MIN: u64 = 8;
+/// Number of ports that can be assigned to formations, starting at the port of `mesh.bind`: one per mesh slot.
+const DEDICATED_PORTS_MAX: u16 = 4096;
+/// Minimum memory budget, which holds a few hundred small documents.
+const MEMORY_BUDGET_MIB_MIN: u64 = 16;
 /// Maximum lead time of a graceful shutdown. A supervisor waits no longer than this before it kills the
 /// process.
 const DRAIN_LEAD_MAX: Duration = Duration::from_secs(60);
@@ -157,6 +161,12 @@ pub(super) fn storage(given: &mut RawConfig, storage: &Storage) {
 }
 
 pub(super) fn mesh(given: &mut RawConfig, mesh: &Mesh) {
+    if let Some(mib) = mesh.memory_budget_mib.filter(|mib| *mib < MEMORY_BUDGET_MIB_MIN) {
+        given.problem(format!(
+            "mesh.memory_budget_mib: {mib} is below {MEMORY_BUDGET_MIB_MIN}; raise it, or unset it to derive it \
+             from the memory limit"
+        ));
+    }
     for entry in &mesh.advertise {
         if let Err(problem) = check_advertised(entry) {
             given.problem(format!("mesh.advertise: {problem}"));
@@ -167,6 +177,28 @@ pub(super) fn mesh(given: &mut RawConfig, mesh: &Mesh) {
             "mesh.advertise: set, but PEAT_MESH_BIND has port 0, so ports change; set a fixed port"
                 .into(),
         );
+    }
+    shared_port(given, mesh);
+}
+
+fn shared_port(given: &mut RawConfig, mesh: &Mesh) {
+    for entry in &mesh.shared_advertise {
+        if let Err(problem) = check_advertised(entry) {
+            given.problem(format!("mesh.shared_advertise: {problem}"));
+        }
+    }
+    let first = mesh.bind.port();
+    let last = first.saturating_add(DEDICATED_PORTS_MAX - 1);
+    match mesh.shared_port {
+        Some(0) => given.problem("mesh.shared_port: must not be 0; set a fixed port".into()),
+        Some(port) if first != 0 && (first..=last).contains(&port) => given.problem(format!(
+            "mesh.shared_port: {port} is reserved for a formation's dedicated port; choose a port outside \
+             {first} to {last}"
+        )),
+        None if !mesh.shared_advertise.is_empty() && !given.has("mesh.shared_port") => given.problem(
+            "mesh.shared_advertise: set without PEAT_MESH_SHARED_PORT; set both or neither".into(),
+        ),
+        _ => {}
     }
 }
 

@@ -255,9 +255,23 @@ components! {
         /// `bind`. A port applies to the first formation; the other formations' ports follow it at the same
         /// offsets as they do locally.
         advertise: Vec<String> = "", "PEAT_MESH_ADVERTISE", "mesh-advertise";
+        /// UDP port for all formations that are created with `shared_port`, on the IP address of `bind`. Must be
+        /// the same on all nodes, and must not be among the 4,096 ports that start at the port of `bind`.
+        shared_port: Option<u16> = "", "PEAT_MESH_SHARED_PORT", "mesh-shared-port";
+        /// Comma-separated hosts or `host:port` addresses at which devices reach `shared_port`. Defaults to the
+        /// hosts of `advertise`.
+        shared_advertise: Vec<String> = "", "PEAT_MESH_SHARED_ADVERTISE", "mesh-shared-advertise";
+        /// Number of UDP ports, starting at the port of `bind`, that the Kubernetes Service, load balancer or
+        /// firewall exposes to devices. Must be the same on all nodes. A formation with a later port still runs,
+        /// but is reported as `port_not_exposed`. 0 means that all ports are exposed.
+        service_ports: u64 = "0", "PEAT_MESH_SERVICE_PORTS", "mesh-service-ports";
         /// The gateway's node name in every mesh, from which its endpoint ID is derived. Must be the same on all
         /// nodes.
         node_name: String = "peat-gateway", "PEAT_MESH_NODE_NAME", "mesh-node-name";
+        /// Memory in MiB, at least 16, that all formations share for cached documents, sync state and queued
+        /// changes. The rest of the process needs about 300 MiB more. Defaults to a quarter of the cgroup's memory
+        /// limit. Without a limit, defaults to a quarter of physical memory, up to 512.
+        memory_budget_mib: Option<u64> = "", "PEAT_MESH_MEMORY_BUDGET_MIB", "mesh-memory-budget-mib";
     }
 
     /// Delivery to sinks, which runs on the leader.

@@ -107,6 +107,13 @@ impl Value for u64 {
     }
 }
 
+impl Value for u16 {
+    const KIND: Kind = Kind::Number;
+    fn parse(text: &str) -> Result<Self, String> {
+        text.parse().map_err(|_| "not an integer from 0 to 65535".into())
+    }
+}
+
 impl Value for bool {
     const KIND: Kind = Kind::Boolean;
     fn parse(text: &str) -> Result<Self, String> {

@@ -176,6 +176,20 @@ fn setting_of_a_missing_feature_is_rejected_with_the_feature_name() {
 }
 
 #[test]
+fn shared_port_must_be_fixed_and_outside_the_dedicated_range() {
+    let with = |port| {
+        FakeEnvironment::default()
+            .variable("PEAT_MESH_BIND", "0.0.0.0:11204")
+            .variable("PEAT_MESH_SHARED_PORT", port)
+    };
+    assert_eq!(with("11203").load().unwrap().mesh.shared_port, Some(11203));
+    assert!(with("15299").problems().contains("choose a port outside 11204 to 15299"));
+    assert!(with("0").problems().contains("set a fixed port"));
+    let orphan = FakeEnvironment::default().variable("PEAT_MESH_SHARED_ADVERTISE", "gw.example");
+    assert!(orphan.problems().contains("set without PEAT_MESH_SHARED_PORT"));
+}
+
+#[test]
 fn all_problems_are_reported_together() {
     let problems = FakeEnvironment::default()
         .variable("PEAT_GATEWAY_BIND", "everywhere")

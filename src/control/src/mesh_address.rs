@@ -21,6 +21,17 @@ impl Default for MeshAddresses {
 }
 
 impl MeshAddresses {
+    /// Returns the addresses of the port that formations share, which is on the same IP address. Without
+    /// `advertise`, the same hosts are advertised too.
+    #[must_use]
+    pub fn shared(&self, port: u16, advertise: &[String]) -> Self {
+        let advertise = match advertise {
+            [] => self.advertise.iter().filter_map(|entry| Some(split(entry)?.0)).collect(),
+            listed => listed.to_vec(),
+        };
+        Self { bind: SocketAddr::new(self.bind.ip(), port), advertise }
+    }
+
     /// Returns a formation's UDP port, which is the same on every node: the configured port plus the formation's
     /// slot. Returns `None` if the configured port is 0 or the formation has no slot.
     pub fn port(&self, slot: Option<u16>) -> Option<u16> {
@@ -66,6 +77,15 @@ mod tests {
         assert_eq!(addresses("0.0.0.0:11204", &[]).of(Some(1)), [""; 0], "wildcard address");
         assert_eq!(addresses("192.0.2.1:0", &["a.example"]).of(Some(1)), [""; 0]);
         assert_eq!(addresses("192.0.2.1:65535", &[]).port(Some(1)), None);
+    }
+
+    #[test]
+    fn shared_port_is_advertised_on_the_same_hosts_by_default() {
+        let dedicated = addresses("[::]:11204", &["mesh.example.org:30000", "2001:db8::2"]);
+        let expected = ["mesh.example.org:11203", "[2001:db8::2]:11203"];
+        assert_eq!(dedicated.shared(11203, &[]).of(Some(0)), expected);
+        let balancer = ["lb.example.org:443".to_owned()];
+        assert_eq!(dedicated.shared(11203, &balancer).of(Some(0)), balancer);
     }
 
     #[test]

@@ -31,6 +31,7 @@ use crate::keys::Keys;
 use crate::limits::Capacity;
 use crate::members::Members;
 use crate::organizations::Organizations;
+use crate::port_range::PortRange;
 use crate::presence::Presence;
 use crate::providers::{Providers, SignIn};
 use crate::rejections::RejectionLog;
@@ -73,6 +74,8 @@ pub struct Resources {
     pub disconnections: Disconnections,
     /// Reports whether the gateway has all of each formation's data.
     pub completeness: Completeness,
+    /// Finds formations whose UDP port devices can't reach.
+    pub port_range: PortRange,
     /// Reads documents and their history.
     pub documents: Documents,
     /// Reads and follows journals.
@@ -190,6 +193,7 @@ impl Resources {
         let rejections = RejectionLog::new(store.clone());
         let status = Status::new(store.clone(), cluster.clone());
         let nodes = Nodes::new(store.clone(), cluster.clone(), rejections.clone());
+        let port_range = PortRange::new(store.clone(), mesh_addresses.clone());
         let upgrades = Upgrades::new(cluster.clone());
         let restore = Restore::new(store.clone(), upgrades.clone());
 
@@ -206,7 +210,8 @@ impl Resources {
             ),
             presence: Presence::new(store.clone()),
             disconnections: Disconnections::new(store.clone()),
-            completeness: Completeness::new(store.clone(), nodes.clone()),
+            completeness: Completeness::new(store.clone(), nodes.clone(), port_range.clone()),
+            port_range,
             documents: Documents::new(store.clone(), access_log.clone()),
             journal: Journal::new(store.clone(), authenticator.clone(), access_log.clone()),
             sinks: Sinks::new(

@@ -21,7 +21,12 @@ pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Se
         mesh_node_name: config.mesh.node_name.clone(),
         mesh: MeshAddresses { bind: config.mesh.bind, advertise: config.mesh.advertise.clone() },
     };
-    Service::new(handle.clone(), keyring.clone(), settings)
+    let service = Service::new(handle.clone(), keyring.clone(), settings);
+    service.port_range.set_exposed(config.mesh.service_ports);
+    if let Some(port) = config.mesh.shared_port {
+        service.formations.set_shared_port(port, &config.mesh.shared_advertise);
+    }
+    service
 }
 
 fn provider_settings(config: &Config) -> providers::Settings {

@@ -114,6 +114,8 @@ pub enum SecretKind {
     AuditKey,
     /// The credentials for forwarding an audit chain (JSON).
     ForwardingCredentials,
+    /// The gateway's private key on the port that formations share.
+    SharedPortKey,
 }
 
 impl SecretKind {
@@ -126,6 +128,7 @@ impl SecretKind {
             SecretKind::KeyCheck => "key check",
             SecretKind::AuditKey => "audit key",
             SecretKind::ForwardingCredentials => "forwarding credentials",
+            SecretKind::SharedPortKey => "shared port key",
         }
     }
 
@@ -136,6 +139,7 @@ impl SecretKind {
             Space::Genesis => Some(SecretKind::Genesis),
             Space::SinkCredentials => Some(SecretKind::SinkCredentials),
             Space::ProviderSecret => Some(SecretKind::ProviderSecret),
+            Space::SharedPortKey => Some(SecretKind::SharedPortKey),
             Space::AuditKey => Some(SecretKind::AuditKey),
             Space::ForwardingCredentials => Some(SecretKind::ForwardingCredentials),
             _ => None,

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use peat_gateway_cluster::Handle;
+use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::query;
 use peat_gateway_state::record::{ClusterSettings, SealedSecret};
 use peat_gateway_state::{ReadError, Reader, Space, keys};
@@ -88,7 +89,12 @@ async fn round(handle: &Handle, keyring: &Keyring) -> Result<(), String> {
 /// Returns the secrets of active formations and enabled sinks, up to half the cache's capacity.
 fn needed(reader: &dyn Reader) -> Result<Vec<PrefetchItem>, ReadError> {
     let mut rows = Vec::new();
-    for formation in query::active_formations(reader)? {
+    let formations = query::active_formations(reader)?;
+    if formations.iter().any(|formation| formation.uses_shared_port()) {
+        let (owner, record) = (OrgId::from_trusted(""), keys::SHARED_PORT_SECRET.to_owned());
+        rows.push((Space::SharedPortKey, keys::shared_port_key(), owner, record));
+    }
+    for formation in formations {
         let key = keys::formation(&formation.org_id, &formation.app_id);
         rows.push((Space::Genesis, key, formation.org_id, formation.app_id.as_str().to_owned()));
     }

@@ -14,7 +14,7 @@ use crate::record::{
     PEER_ADDRESS_BYTES_MAX, STATIC_PEERS_MAX,
 };
 use crate::rejection::Message;
-use crate::space::{ReadError, Space};
+use crate::space::{ReadError, Reader, Space};
 
 /// Length of a mesh ID, in characters.
 const MESH_ID_BYTES: usize = 8;
@@ -29,6 +29,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> D
         genesis,
         static_peers,
         enrollment,
+        shared_port_key,
     } = command;
     if let Err(error) = check_name(app_id.as_str()) {
         return reject(Message::InvalidAppId { error });
@@ -57,7 +58,15 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> D
     work.rows.put_record(Space::OrganizationCounters, keys::organization(&org_id), &counters)?;
     work.rows.put_record(Space::MeshId, keys::mesh_id(&mesh_id), &owner)?;
     work.rows.put_record(Space::Genesis, key, &genesis)?;
-    let mesh_slot = slots::take(&mut work.rows, &owner)?;
+    let mesh_slot = match &shared_port_key {
+        Some(key) => {
+            if !work.rows.has(Space::SharedPortKey, &keys::shared_port_key())? {
+                work.rows.put_record(Space::SharedPortKey, keys::shared_port_key(), key)?;
+            }
+            None
+        }
+        None => slots::take(&mut work.rows, &owner)?,
+    };
     let formation = Formation {
         org_id,
         app_id,
@@ -71,6 +80,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateFormation) -> D
         enrollment,
         mesh_slot,
         changed: work.last_change()?,
+        shared_port: shared_port_key.map(|_| true),
     };
     write(work, formation)
 }

@@ -31,6 +31,10 @@ pub struct CreateFormation {
     /// Certificate issuance settings; `None` uses the defaults.
     #[n(6)]
     pub enrollment: Option<EnrollmentSettings>,
+    /// If set, the formation uses the shared port. The value is a new, encrypted private key for that port,
+    /// which is stored only if the cluster has none yet. Since version 8.
+    #[n(7)]
+    pub shared_port_key: Option<SealedSecret>,
 }
 
 /// Updates a formation; `None` fields are unchanged. Rejected with: `not_found`, `precondition_failed`.

@@ -66,7 +66,7 @@ pub use settings::{
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
     ACCESS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM,
-    MESSAGE_IDS_FROM, PEAT_NODE_FROM, RELEASE_FROM, REPAIR_FROM,
+    MESSAGE_IDS_FROM, PEAT_NODE_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
 };
 
 use crate::ids::Hash32;

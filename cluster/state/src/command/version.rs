@@ -16,7 +16,8 @@
 //!               response headers of dead letters
 //!   version 8   diverged documents, the sending device in events, shared keys, devices without certificates,
 //!               unwrapping of peat-node's content, message IDs instead of rejection texts in idempotency
-//!               records, document images, redaction, checkpoints, repairs and verification of sinks
+//!               records, document images, redaction, checkpoints, repairs and verification of sinks,
+//!               the shared port
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -69,6 +70,8 @@ pub const MESSAGE_IDS_FROM: u16 = 8;
 pub const IMAGES_FROM: u16 = 8;
 /// The first cluster version in which sinks have checkpoints and warnings, and can be repaired and verified.
 pub const REPAIR_FROM: u16 = 8;
+/// The first cluster version in which formations can use the shared port.
+pub const SHARED_PORT_FROM: u16 = 8;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.
@@ -161,6 +164,7 @@ impl Command {
                 None => FIRST_VERSION,
                 Some(_) => RELEASE_FROM,
             },
+            Command::CreateFormation(c) if c.shared_port_key.is_some() => SHARED_PORT_FROM,
             Command::CreateFormation(CreateFormation { enrollment, .. })
             | Command::UpdateFormation(UpdateFormation { enrollment, .. }) => {
                 match enrollment.is_some_and(|settings| settings.mesh_access.is_some()) {

@@ -53,6 +53,11 @@ pub fn genesis(
     record(reader, Space::Genesis, &keys::formation(org, app))
 }
 
+/// Returns the gateway's encrypted private key on the shared port, if a formation has ever used that port.
+pub fn shared_port_key(reader: &dyn Reader) -> Result<Option<SealedSecret>, ReadError> {
+    record(reader, Space::SharedPortKey, &keys::shared_port_key())
+}
+
 /// Returns the formation that owns a mesh ID.
 pub fn mesh_id_owner(reader: &dyn Reader, mesh_id: &str) -> Result<Option<MeshIdOwner>, ReadError> {
     record(reader, Space::MeshId, &keys::mesh_id(mesh_id))

@@ -46,7 +46,7 @@ pub use evidence::{
     marked_entry,
 };
 pub use formation::{
-    active_formations, formation, formations, genesis, mesh_id_owner, peer, peers,
+    active_formations, formation, formations, genesis, mesh_id_owner, peer, peers, shared_port_key,
 };
 pub use job::{dead_letters_of_job, job, job_progress, jobs, running_jobs};
 pub use journal::{

@@ -73,17 +73,26 @@ pub struct Formation {
     /// The formation's offset from the configured UDP port; the same on all nodes, for the
     /// formation's whole life.
     ///
-    /// `None` below cluster version 5, or if all [`MESH_SLOTS_MAX`] slots were taken when the
-    /// formation was created.
+    /// `None` on the shared port, below cluster version 5, or if all [`MESH_SLOTS_MAX`] slots were
+    /// taken when the formation was created.
     #[n(10)]
     #[serde(skip)]
     pub mesh_slot: Option<u16>,
     /// The principal that wrote this revision. Since version 7.
     #[n(11)]
     pub changed: Option<LastChange>,
+    /// `Some(true)` if the formation uses the cluster's shared port. Never changes. Since version 8.
+    #[n(12)]
+    #[serde(skip)]
+    pub shared_port: Option<bool>,
 }
 
 impl Formation {
+    /// Whether the formation uses the cluster's shared port instead of a dedicated one.
+    pub fn uses_shared_port(&self) -> bool {
+        self.shared_port == Some(true)
+    }
+
     /// Returns the effective certificate issuance settings.
     pub fn enrollment_settings(&self) -> EnrollmentSettings {
         self.enrollment.unwrap_or_default()

@@ -130,3 +130,21 @@ fn formations_beyond_the_last_slot_have_none() {
     assert_eq!(slot(&cluster, surplus + 1), Some(7));
     assert_eq!(slot(&cluster, surplus - 2), None);
 }
+
+#[test]
+fn formations_on_the_shared_port_take_no_slot_and_keep_the_first_key() {
+    let shared = |app_id: &str, number: u64| {
+        make::create_formation_with("acme", app_id, &format!("{number:08X}"), |new| {
+            new.shared_port_key = Some(make::sealed(number));
+        })
+    };
+    assert_eq!(shared("a", 1).minimum_version(), 8);
+    let mut cluster = Cluster::new();
+    cluster.done(make::create_organization("acme"));
+    cluster.done(shared("a", 1));
+    cluster.done(make::delete_formation("acme", "a"));
+    cluster.done(shared("b", 2));
+    create(&mut cluster, "acme", "c", 3);
+    assert_eq!(slots(&cluster, "acme"), [("b".to_owned(), None), ("c".to_owned(), Some(0))]);
+    assert_eq!(query::shared_port_key(&cluster.rows).unwrap(), Some(make::sealed(1)));
+}

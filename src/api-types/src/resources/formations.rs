@@ -70,9 +70,16 @@ pub struct FormationView {
     /// The UDP port on which the leader listens for this mesh, fixed for the lifetime of the formation; null
     /// if `PEAT_MESH_BIND` has port 0.
     pub mesh_port: Option<u16>,
+    /// Whether `mesh_port` is the port that formations share, `PEAT_MESH_SHARED_PORT`.
+    #[serde(default)]
+    pub shared_port: bool,
     /// The addresses at which devices reach the gateway in this mesh, as `host:port`; empty if unknown.
     /// See `PEAT_MESH_ADVERTISE`.
     pub mesh_addresses: Vec<String>,
+    /// The limits that keep devices from reaching this formation, each with its remedy; omitted if there are
+    /// none. `/completeness` lists them as the gaps `open_file_limit` and `port_not_exposed`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The number of documents in the formation, including deleted ones.
     pub documents: u32,
     /// Unix time in ms at which the formation was created.
@@ -185,6 +192,11 @@ pub struct FormationBody {
     /// With `shared_key`: the devices' app ID (`PEAT_NODE_APP_ID`), if it differs from `app_id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub device_app_id: Option<String>,
+    /// Use the port that formations share, `PEAT_MESH_SHARED_PORT`, instead of a dedicated one. Every device then
+    /// needs a certificate: `mesh_access` must be `certified`, which becomes the default, and `static_peers` must
+    /// be empty. Can't be changed later. Requires cluster version 8.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub shared_port: bool,
 }
 
 /// Changes to a formation. Omitted fields keep their values.

@@ -1,16 +1,18 @@
 //! Conversions for formations.
 
 use peat_gateway_api_types::{CredentialsView, EnrollmentBody, FormationView, Status};
+use peat_gateway_control::Service;
 use peat_gateway_control::formations::{EnrollmentChanges, MeshCredentials};
-use peat_gateway_control::mesh_address::MeshAddresses;
 use peat_gateway_state::record::{Formation, FormationStatus, MeshAccess};
 
 /// Describes a formation with the addresses at which its devices reach the gateway.
-pub(crate) fn formation_view(formation: Formation, addresses: &MeshAddresses) -> FormationView {
+pub(crate) fn formation_view(formation: Formation, service: &Service) -> FormationView {
     let enrollment = formation.enrollment_settings().into();
     FormationView {
-        mesh_port: addresses.port(formation.mesh_slot),
-        mesh_addresses: addresses.of(formation.mesh_slot),
+        mesh_port: service.formations.port_of(&formation),
+        shared_port: formation.uses_shared_port(),
+        mesh_addresses: service.formations.addresses_of(&formation),
+        warnings: service.completeness.warnings(&formation),
         enrollment,
         org_id: formation.org_id.as_str().to_owned(),
         app_id: formation.app_id.as_str().to_owned(),

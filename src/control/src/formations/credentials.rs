@@ -71,6 +71,11 @@ impl Formations {
         let snapshot = self.store.read(call).await?;
         let Reply { value: (formation, genesis), index } =
             self.decrypt_genesis(snapshot, &org_key, &app_key).await?;
+        let shared_key = genesis.shared_key();
+        let gateway_id = match formation.uses_shared_port() {
+            true => self.shared_port_identity().await?.public(),
+            false => endpoint_id(&shared_key, &self.mesh_node_name),
+        };
         let command =
             Command::ExportCredentials(ExportCredentials { org_id: org_key, app_id: app_key });
         // Until the upgrade is finished, the export is recorded only in the node's log.
@@ -86,14 +91,13 @@ impl Formations {
             formation = app,
             "exported mesh credentials"
         );
-        let shared_key = genesis.shared_key();
         let value = MeshCredentials {
+            mesh_addresses: self.addresses_of(&formation),
             mesh_id: formation.mesh_id,
-            gateway_id: endpoint_id(&shared_key, &self.mesh_node_name),
+            gateway_id,
             credentials: Zeroizing::new(STANDARD.encode(&*genesis.credentials().encode())),
             device_app_id: genesis.mesh_name().to_owned(),
             shared_key: Zeroizing::new(STANDARD.encode(&*shared_key)),
-            mesh_addresses: self.mesh_addresses.of(formation.mesh_slot),
         };
         Ok(Reply { value, index })
     }

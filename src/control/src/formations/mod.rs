@@ -1,8 +1,9 @@
 //! Formation management. A formation's genesis is encrypted before it is proposed.
 
 mod credentials;
+mod shared_port;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
@@ -113,6 +114,9 @@ pub struct Formations {
     keyring: Keyring,
     mesh_node_name: Arc<str>,
     mesh_addresses: Arc<MeshAddresses>,
+    shared_port: Arc<OnceLock<MeshAddresses>>,
+    /// See [`Formations::on_shared_port`].
+    creates_on_shared_port: bool,
 }
 
 impl Formations {
@@ -122,7 +126,14 @@ impl Formations {
         mesh_node_name: Arc<str>,
         mesh_addresses: Arc<MeshAddresses>,
     ) -> Self {
-        Self { store, keyring, mesh_node_name, mesh_addresses }
+        Self {
+            store,
+            keyring,
+            mesh_node_name,
+            mesh_addresses,
+            shared_port: Arc::default(),
+            creates_on_shared_port: false,
+        }
     }
 
     /// Creates a formation and its genesis atomically.
@@ -168,11 +179,12 @@ impl Formations {
         &self,
         call: &Call,
         org: &str,
-        new: NewFormation,
+        mut new: NewFormation,
         shared: Option<&SharedKey>,
     ) -> Result<Reply<Formation>, Error> {
         let org_id = org_id(org)?;
         let app_id = new.check()?;
+        self.prepare_for_port(&mut new)?;
         let name = shared.and_then(|shared| shared.device_app_id.as_deref());
         let mut attempt = 1;
         loop {
@@ -212,12 +224,13 @@ impl Formations {
         &self,
         call: &Call,
         org: &str,
-        new: NewFormation,
+        mut new: NewFormation,
         genesis: &SecretText,
     ) -> Result<Reply<Formation>, Error> {
         authorize(&call.caller, Operation::CreateFormation, Resource::Organization(org))?;
         let org_id = org_id(org)?;
         let app_id = new.check()?;
+        self.prepare_for_port(&mut new)?;
         let genesis = self.decode_genesis(&app_id, genesis).await?;
         let seal_domain =
             seal_domain(&self.store.read_linearizable(call.consistency.min_index).await?)?;
@@ -244,6 +257,7 @@ impl Formations {
             genesis: SealedSecret { envelope, record_version: GENESIS_VERSION },
             static_peers: new.static_peers.clone(),
             enrollment: new.enrollment,
+            shared_port_key: self.new_port_key(seal_domain).await?,
         });
         formation(self.store.propose(call, command).await?)
     }
@@ -315,7 +329,7 @@ impl Formations {
     ///
     /// # Errors
     /// `not_found`, `precondition_failed`, `invalid_static_peers`, `implausible_value`,
-    /// `confirmation_required`.
+    /// `confirmation_required`, `shared_port_unsupported`.
     pub async fn update(
         &self,
         call: &Call,
@@ -329,6 +343,15 @@ impl Formations {
             authorize(&call.caller, Operation::ChangeAdmission, Resource::Formation(org, app))?;
         }
         check_static_peers(changes.static_peers.as_deref().unwrap_or_default())?;
+        let access = changes.enrollment.and_then(|changed| changed.mesh_access);
+        let static_peers = changes.static_peers.as_deref().unwrap_or_default();
+        if let Err(unsupported) = shared_port::check_settings(access, static_peers) {
+            let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
+            let found = query::formation(snapshot.reader(), &org_id(org)?, &app_id(app)?)?;
+            if found.is_some_and(|formation| formation.uses_shared_port()) {
+                return Err(unsupported);
+            }
+        }
         let mut command = UpdateFormation {
             org_id: org_id(org)?,
             app_id: app_id(app)?,

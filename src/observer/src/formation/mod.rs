@@ -7,12 +7,14 @@
 //!                    └──closes, revocations── membership ◄─ the open links
 //! ```
 
+mod admission;
 mod context;
 mod frames;
 mod links;
 mod membership;
 mod observation_task;
 mod opening;
+mod rounds;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +34,7 @@ use crate::link::dialing::{self, DialContext};
 use crate::link::enrollment::EnrollmentHandler;
 use crate::link::own_certificate::OwnCertificate;
 use crate::link::peers::{self, Peers};
+pub(crate) use admission::Admission;
 pub(crate) use context::FormationContext;
 #[cfg(test)]
 pub(crate) use frames::observe;
@@ -68,8 +71,9 @@ pub(crate) async fn run<J: Journal>(
         let (journal, org, app) = (context.proposer.journal.clone(), org.clone(), app.clone());
         blocking(move || journal.stored_peers(&org, &app)).await?
     };
-    let (targets, unnamed) =
-        dialing::targets(&formation.static_peers, &stored_peers, &secret, endpoint.id());
+    // With the identity that all tenants share, only devices that have authenticated here are dialed.
+    let static_peers = if formation.uses_shared_port() { &[] } else { &formation.static_peers[..] };
+    let (targets, unnamed) = dialing::targets(static_peers, &stored_peers, &secret, endpoint.id());
     for peer in unnamed {
         tracing::warn!(
             %org, %app, peer,

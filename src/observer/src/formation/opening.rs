@@ -67,6 +67,10 @@ async fn open<J: Journal>(
         let key = FormationKey::from_secret(genesis.mesh_name(), &genesis.formation_secret());
         (key.map_err(|error| error.to_string())?, genesis.shared_key())
     };
+    if formation.uses_shared_port() {
+        let (shared, service) = (context.observer.ports.shared(), &context.observer.service);
+        return Ok((shared.join(service, &formation.mesh_id).await?, key, secret));
+    }
     let identity = identity::endpoint_secret(secret.as_slice(), &context.observer.node_name);
     let endpoint = bind(context, formation, &identity).await.map_err(|error| chain(&error))?;
     if let Some(address) = endpoint.local_addrs().first() {
@@ -103,6 +107,10 @@ async fn bind<J: Journal>(
                 Err(_) => sleep(OPEN_DELAY_MIN).await,
             }
         }
+    }
+    if context.observer.service.port_range.gap(formation).is_some() {
+        // The configured port belongs to the first slot, even while that formation isn't running.
+        return at(0).await;
     }
     match at(bind.port()).await {
         // Until the cluster version assigns each formation a port, the first formation binds the configured

@@ -53,17 +53,21 @@ impl Enroll for EnrollmentHandler {
 
     fn refused(&self, why: &EnrollmentError, from: Option<SocketAddr>) {
         let source = source(from);
-        let code = match why {
-            EnrollmentError::BadSignature => "proof_refused",
-            _ => "malformed_request",
-        };
         self.service.enrollment.count_rejection(&source, self.org.as_str());
-        self.audit(&source, code);
+        self.audit(&source, rejection_code(why));
+    }
+}
+
+/// Returns the audit log's code for an invalid request.
+pub(super) fn rejection_code(why: &EnrollmentError) -> &'static str {
+    match why {
+        EnrollmentError::BadSignature => "proof_refused",
+        _ => "malformed_request",
     }
 }
 
 /// Formats a device's address the same way as the API.
-fn source(from: Option<SocketAddr>) -> String {
+pub(super) fn source(from: Option<SocketAddr>) -> String {
     from.map_or_else(String::new, |from| from.ip().to_canonical().to_string())
 }
 

@@ -12,3 +12,4 @@ pub(super) mod own_certificate;
 pub(super) mod peer_errors;
 pub(super) mod peers;
 pub(super) mod ports;
+pub(super) mod shared_port;

@@ -100,6 +100,7 @@ impl Observer {
             documents: 0,
             enrollment: None,
             mesh_slot: Some(0),
+            shared_port: None,
             changed: None,
         };
         let (formations, receiver) = watch::channel(vec![formation]);

@@ -3894,6 +3894,12 @@ export interface components {
              */
             shared_key?: string | null;
             /**
+             * @description Use the port that formations share, `PEAT_MESH_SHARED_PORT`, instead of a dedicated one. Every device then
+             *     needs a certificate: `mesh_access` must be `certified`, which becomes the default, and `static_peers` must
+             *     be empty. Can't be changed later. Requires cluster version 8.
+             */
+            shared_port?: boolean;
+            /**
              * @description Mesh nodes to dial: `host:port`, or `name@host:port` if the endpoint ID is derived from the
              *     node's name. At most 64.
              */
@@ -4022,10 +4028,17 @@ export interface components {
              * @description The formation's revision, also sent as `ETag`, for `If-Match`.
              */
             revision: number;
+            /** @description Whether `mesh_port` is the port that formations share, `PEAT_MESH_SHARED_PORT`. */
+            shared_port?: boolean;
             /** @description Mesh nodes that the gateway dials. */
             static_peers: string[];
             /** @description Whether the gateway observes the mesh. */
             status: components["schemas"]["Status"];
+            /**
+             * @description The limits that keep devices from reaching this formation, each with its remedy; omitted if there are
+             *     none. `/completeness` lists them as the gaps `open_file_limit` and `port_not_exposed`.
+             */
+            warnings?: string[];
         };
         /** @description The forwarding status of an audit chain. */
         ForwardingAnswer: {
@@ -4078,7 +4091,8 @@ export interface components {
             remedy: string;
             /**
              * Format: int64
-             * @description Unix time in ms at which the current leader first saw the gap.
+             * @description Unix time in ms at which the current leader first saw the gap. For `port_not_exposed`, the formation's
+             *     creation time.
              */
             since: number;
         };
@@ -4086,7 +4100,7 @@ export interface components {
          * @description Why content is missing.
          * @enum {string}
          */
-        GapReason: "formation_unavailable" | "journal_full" | "handshake_failed" | "device_rejected" | "device_not_pushing" | "malformed_frame" | "document_too_large" | "key_too_long" | "nesting_too_deep" | "document_rejected" | "document_quota";
+        GapReason: "formation_unavailable" | "open_file_limit" | "port_not_exposed" | "journal_full" | "handshake_failed" | "device_rejected" | "device_not_pushing" | "malformed_frame" | "document_too_large" | "key_too_long" | "nesting_too_deep" | "document_rejected" | "document_quota";
         /** @description A role, and the scope in which the role applies. */
         GrantView: {
             /** @description The formation that the role is restricted to; null for the whole organization. */

@@ -44,6 +44,7 @@ pub(super) fn entry(index: u64) -> Entry {
                 genesis: SealedSecret { envelope: vec![9; 80], record_version: 1 },
                 static_peers: vec![],
                 enrollment: None,
+                shared_port_key: None,
             };
             command(index, Command::CreateFormation(create))
         }

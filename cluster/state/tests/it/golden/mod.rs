@@ -71,6 +71,7 @@ fn formation() -> Formation {
         enrollment: None,
         mesh_slot: None,
         changed: None,
+        shared_port: None,
     }
 }
 
@@ -178,7 +179,11 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
                 samples.add("access", &c);
             }
             Command::CreateFormation(c) if c.enrollment.is_some() => samples.add("enrollment", &c),
-            Command::CreateFormation(c) => samples.add("full", &c),
+            Command::CreateFormation(mut c) => {
+                samples.add("full", &c);
+                c.shared_port_key = Some(make::sealed(1));
+                samples.add("shared_port", &c);
+            }
             Command::UpdateFormation(c) if c.enrollment.is_some() => samples.add("enrollment", &c),
             Command::UpdateFormation(c) => samples.add("full", &c),
             Command::DeleteFormation(c) => samples.add("full", &c),
@@ -309,6 +314,7 @@ fn records(samples: &mut Samples) {
     let enrollment = Some(EnrollmentSettings::default());
     samples.add("enrollment", &Formation { enrollment, ..formation() });
     samples.add("slot", &Formation { mesh_slot: Some(300), ..formation() });
+    samples.add("shared_port", &Formation { shared_port: Some(true), ..formation() });
     samples.add("full", &MeshIdOwner { org_id: org("acme"), app_id: app("alpha") });
     samples.add("full", &make::peer(1, 5));
     samples.add("full", &make::sealed(1));

@@ -106,6 +106,7 @@ pub(crate) fn create_formation_with(
         genesis: sealed(1),
         static_peers: vec!["10.0.0.1:4433".into()],
         enrollment: None,
+        shared_port_key: None,
     };
     change(&mut new);
     Command::CreateFormation(new)
