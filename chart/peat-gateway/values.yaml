@@ -65,14 +65,20 @@ service:
 mesh:
   # PEAT_MESH_BIND: the first formation's UDP port.
   port: 11204
-  # Number of ports on the Service. Each formation needs one.
+  # PEAT_MESH_SERVICE_PORTS: the number of ports on the Service. A formation without one is reported in /health.
   formations: 8
   # PEAT_MESH_ADVERTISE: the addresses at which devices reach the Service, as host or host:port.
   advertise: []
+  # PEAT_MESH_SHARED_PORT: one UDP port, such as 11203, for all formations created with --shared-port. 0 disables it.
+  sharedPort: 0
+  # PEAT_MESH_SHARED_ADVERTISE: the addresses at which devices reach that port. Defaults to the hosts of `advertise`.
+  sharedAdvertise: []
   service:
     type: ClusterIP
     # The first formation's node port, if the type is NodePort.
     nodePort: 31204
+    # The shared port's node port, if the type is NodePort.
+    sharedNodePort: 31203
     externalTrafficPolicy: Cluster
     annotations: {}
 
@@ -130,6 +136,7 @@ serviceAccount:
 
 # `required` schedules each pod on a separate Kubernetes node; `preferred` also works with fewer nodes than pods.
 spread: required
+# A quarter of the memory limit is the budget for cached documents, unless PEAT_MESH_MEMORY_BUDGET_MIB is set.
 resources:
   requests: {cpu: 250m, memory: 512Mi}
   limits: {memory: 2Gi}

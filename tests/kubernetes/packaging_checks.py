@@ -60,6 +60,20 @@ class Chart(unittest.TestCase):
     def test_the_schema_has_every_value_and_every_setting(self):
         self.assertTrue((CHART / "values.schema.json").read_text() == schema.render(), "run UPDATE=1 .ci/chart")
 
+    def test_the_nodes_know_how_many_mesh_ports_are_exposed(self):
+        self.assertEqual(variables({"mesh": {"formations": 20}})["PEAT_MESH_SERVICE_PORTS"], "20")
+        unrestricted = {"followStatefulSet": False, "networkPolicy": {"enabled": False}}
+        self.assertNotIn("PEAT_MESH_SERVICE_PORTS", variables(unrestricted))
+
+    def test_the_shared_port_is_configured_exposed_and_allowed(self):
+        values = {"mesh": {"sharedPort": 11203, "service": {"type": "NodePort"}}}
+        self.assertEqual(variables(values)["PEAT_MESH_SHARED_PORT"], "11203")
+        self.assertNotIn("PEAT_MESH_SHARED_PORT", variables({}))
+        ports = [port for service in render(values, "Service") for port in service["spec"]["ports"]]
+        self.assertIn({"name": "mesh-shared", "protocol": "UDP", "port": 11203, "nodePort": 31203}, ports)
+        rules = render(values, "NetworkPolicy")[0]["spec"]["ingress"]
+        self.assertIn({"protocol": "UDP", "port": 11203}, [port for rule in rules for port in rule["ports"]])
+
     def test_invalid_values_are_rejected_with_a_reason(self):
         for values, reason in [
             ({"replicas": 4}, "choose an odd number"),

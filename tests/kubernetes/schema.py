@@ -39,6 +39,8 @@ RULES = {
     "mesh.port": between(1024, 65535),
     "mesh.formations": between(1, 100),
     "mesh.advertise": TEXTS,
+    "mesh.sharedPort": between(0, 65535),
+    "mesh.sharedAdvertise": TEXTS,
     "mesh.service.type": SERVICE_TYPE,
     "mesh.service.externalTrafficPolicy": {"enum": ["Cluster", "Local"]},
     "monitoring.tokenSecret": SECRET_KEY,
@@ -69,7 +71,7 @@ def setting_rules():
             secret[variable] = {"$ref": "#/definitions/secretKey"}
         if not is_secret and variable not in FORBIDDEN:
             text = ["string", "array"] if kind.startswith("Vec") else "string"
-            plain[variable] = {"type": {"u64": "integer", "bool": "boolean"}.get(kind, text)}
+            plain[variable] = {"type": {"u64": "integer", "Option<u16>": "integer", "bool": "boolean"}.get(kind, text)}
     return {"settings": closed(plain), "secretSettings": closed(secret)}
 
 

@@ -36,6 +36,9 @@ PEAT_PEER_CA: /etc/peat-gateway/peer/ca.crt
 PEAT_PEER_CERT: /etc/peat-gateway/peer/tls.crt
 PEAT_PEER_KEY: /etc/peat-gateway/peer/tls.key
 PEAT_MESH_BIND: "{{ .Values.bindAddress }}:{{ .Values.mesh.port }}"
+{{- if or .Values.followStatefulSet .Values.networkPolicy.enabled .Values.uds.enabled }}
+PEAT_MESH_SERVICE_PORTS: "{{ int .Values.mesh.formations }}"
+{{- end }}
 {{- if .Values.followStatefulSet }}
 PEAT_DISCOVER: {{ $peers }}:7400
 PEAT_STATEFUL_SET: {{ include "peat.name" . }}
@@ -49,6 +52,12 @@ PEAT_TLS_KEY: /etc/peat-gateway/api/tls.key
 {{- end }}
 {{- with .Values.mesh.advertise }}
 PEAT_MESH_ADVERTISE: {{ join "," . | quote }}
+{{- end }}
+{{- with .Values.mesh.sharedPort }}
+PEAT_MESH_SHARED_PORT: "{{ int . }}"
+{{- end }}
+{{- with .Values.mesh.sharedAdvertise }}
+PEAT_MESH_SHARED_ADVERTISE: {{ join "," . | quote }}
 {{- end }}
 {{- with .Values.trustedProxy.namespace }}
 PEAT_TRUSTED_PROXY_NAMES: {{ include "peat.proxyService" $ }}.{{ . }}.svc

@@ -28,6 +28,9 @@ spec:
         {{- end }}
     - ports:
         - {protocol: UDP, port: {{ .Values.mesh.port }}, endPort: {{ add .Values.mesh.port .Values.mesh.formations -1 }}}
+        {{- with .Values.mesh.sharedPort }}
+        - {protocol: UDP, port: {{ int . }}}
+        {{- end }}
       {{- with $policy.meshFrom }}
       from: {{ toJson . }}
       {{- end }}

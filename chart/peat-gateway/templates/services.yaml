@@ -54,6 +54,14 @@ spec:
       nodePort: {{ add $service.nodePort . }}
       {{- end }}
     {{- end }}
+    {{- with .Values.mesh.sharedPort }}
+    - name: mesh-shared
+      protocol: UDP
+      port: {{ int . }}
+      {{- if eq $service.type "NodePort" }}
+      nodePort: {{ int $service.sharedNodePort }}
+      {{- end }}
+    {{- end }}
 {{- end }}
 {{- if .Values.trustedProxy.namespace }}
 ---

@@ -57,6 +57,14 @@ spec:
         remoteGenerated: Anywhere
         remoteProtocol: UDP
         ports: {{ untilStep (int .Values.mesh.port) (add .Values.mesh.port .Values.mesh.formations | int) 1 | toJson }}
+      {{- with .Values.mesh.sharedPort }}
+      - description: devices on the shared port
+        direction: Ingress
+        selector: {{ $nodes }}
+        remoteGenerated: Anywhere
+        remoteProtocol: UDP
+        port: {{ int . }}
+      {{- end }}
       {{- range .Values.uds.allow }}
       - {{ toJson . }}
       {{- end }}
