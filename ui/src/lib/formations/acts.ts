@@ -68,6 +68,12 @@ export function createFormation({ org_id }: InOrganization): Act {
     hint: 'Base64-encoded. Leave empty to create a new mesh.',
     secret: true,
   };
+  const sharedPort: FieldSpec = {
+    name: 'shared_port',
+    label: 'Use the shared UDP port',
+    hint: "Every device then needs a certificate. Can't be changed later.",
+    kind: 'check',
+  };
   const sharedKey: FieldSpec[] = [
     {
       name: 'shared_key',
@@ -88,7 +94,7 @@ export function createFormation({ org_id }: InOrganization): Act {
       fields: [
         { name: 'app_id', label: 'ID', hint: ID_HINT, required: true },
         POLICY,
-        ...[...SETTINGS, genesis, ...sharedKey].map((field) => ({ ...field, advanced: true })),
+        ...[...SETTINGS, sharedPort, genesis, ...sharedKey].map((field) => ({ ...field, advanced: true })),
       ],
     },
     async run(form) {
@@ -98,9 +104,10 @@ export function createFormation({ org_id }: InOrganization): Act {
         genesis: form.optional('genesis'),
         shared_key: form.optional('shared_key'),
         device_app_id: form.optional('device_app_id'),
+        shared_port: form.flag('shared_port') || undefined,
       };
-      // The form's default must not override the API's default for a shared key.
-      if (body.shared_key && body.enrollment.mesh_access === 'automatic')
+      // The form's default must not override the API's default for a shared key or the shared port.
+      if ((body.shared_key || body.shared_port) && body.enrollment.mesh_access === 'automatic')
         body.enrollment.mesh_access = undefined;
       const formation = await send('post', '/orgs/{org_id}/formations', { org_id }, { body });
       return formation.enrollment_policy === 'Controlled' && !body.shared_key

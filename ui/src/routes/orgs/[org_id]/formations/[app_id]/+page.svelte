@@ -18,9 +18,17 @@
   const use = $derived(
     read('/orgs/{org_id}/usage', params).data?.by_formation.find(({ app_id }) => app_id === params.app_id),
   );
-  const startNode = $derived(
-    `${commandLine('formation credentials', [params.app_id], { org: params.org_id })} |\n  peat-gateway mesh-node --name unit-1 --credentials - --peer ${shellWord(`peat-gateway@${formation?.mesh_addresses[0] ?? `HOST:${formation?.mesh_port ?? 'PORT'}`}`)}`,
-  );
+  const startNode = $derived.by(() => {
+    const address = formation?.mesh_addresses[0] ?? `HOST:${formation?.mesh_port ?? 'PORT'}`;
+    const run = (verb: string) => commandLine(`formation ${verb}`, [params.app_id], { org: params.org_id });
+    const node = 'peat-gateway mesh-node --name unit-1';
+    if (!formation?.shared_port)
+      return `${run('credentials')} |\n  ${node} --credentials - --peer ${shellWord(`peat-gateway@${address}`)}`;
+    // On the shared port, a device must enroll, and can't derive the gateway's ID from its name.
+    const token = formation.enrollment_policy === 'Controlled' ? ' --token-file token' : '';
+    const mesh = `--mesh ${shellWord(formation.mesh_id)} --formation ${shellWord(params.app_id)}`;
+    return `gateway=$(${run('gateway')})@${shellWord(address)}\n${node} ${mesh} --state unit-1${token} --enroll "$gateway" --peer "$gateway"`;
+  });
 </script>
 
 <div class="figures">
@@ -49,6 +57,7 @@
         <dd>
           {formation.mesh_addresses.join(', ') ||
             (formation.mesh_port ? `UDP port ${formation.mesh_port}` : 'no fixed port; see PEAT_MESH_BIND')}
+          {#if formation.shared_port}(shared port){/if}
         </dd>
         <dt>Static peers</dt>
         <dd>{formation.static_peers.join(', ') || 'none'}</dd>
