@@ -61,7 +61,7 @@ fn directories(mount: &str, cgroups: &str) -> Option<Vec<PathBuf>> {
         controllers.split(',').any(|name| name == controller).then_some(Path::new(path))
     })?;
     // A container's mount may start at the container's own cgroup.
-    let relative = cgroup.strip_prefix(root).unwrap_or(Path::new(""));
+    let relative = cgroup.strip_prefix(root).unwrap_or_else(|_| Path::new(""));
     Some(relative.ancestors().map(|path| mount_point.join(path)).collect())
 }
 
