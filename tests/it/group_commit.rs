@@ -12,6 +12,8 @@ use crate::support::{self, wait_for};
 const CHANGES: u32 = 400;
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 const GROUP_COMMITS_PER_SECOND: f64 = 20.0;
+/// A proposal doesn't wait once it has this many changes from one device.
+const DEVICE_CHANGES_DELAYED_MAX: u32 = 3;
 /// The initial burst of 20 group commits, and the leader's other writes, such as the list of connected devices.
 const OTHER_SYNCS_MAX: f64 = 40.0;
 
@@ -33,7 +35,7 @@ async fn syncs_after(api: &Api, changes: u32) -> f64 {
 }
 
 #[test]
-fn steady_changes_cost_twenty_log_syncs_per_second() {
+fn steady_changes_share_log_syncs() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         let cluster = Cluster::start_relaxed(1).await;
@@ -52,7 +54,9 @@ fn steady_changes_cost_twenty_log_syncs_per_second() {
         }
         let syncs = syncs_after(&api, CHANGES + 1).await - before;
 
-        let allowed = started.elapsed().as_secs_f64() * GROUP_COMMITS_PER_SECOND + OTHER_SYNCS_MAX;
+        let allowed = started.elapsed().as_secs_f64() * GROUP_COMMITS_PER_SECOND
+            + f64::from(CHANGES / DEVICE_CHANGES_DELAYED_MAX)
+            + OTHER_SYNCS_MAX;
         assert!(syncs <= allowed, "{syncs} syncs for {CHANGES} changes; at most {allowed:.0}");
     });
 }

@@ -33,6 +33,9 @@ pub(crate) const ITEM_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of items queued for the pipeline. At the limit, formations block, which applies
 /// backpressure to their devices.
 pub(crate) const QUEUE_ITEMS_MAX: usize = 64;
+/// The number of items from one device at which a proposal stops waiting for the group commit. A peat-mesh device
+/// stops pushing for good if it polls five documents in a row whose acknowledgment is outstanding.
+const DEVICE_ITEMS_DELAYED_MAX: usize = 3;
 /// Maximum number of notices queued for a formation: two for each item in the queue and in one command. A formation
 /// reads its notices before it submits more, so one that is busy with an expensive document never blocks the pipeline.
 pub(crate) const NOTICES_MAX: usize = 2 * (QUEUE_ITEMS_MAX + ITEM_EVENTS_MAX);
@@ -121,8 +124,9 @@ pub(crate) async fn run<J: Journal>(
     shutdown.run_until_cancelled(work).await.unwrap_or(Ok(()))
 }
 
-/// Adds the jobs that are queued by `starts_at` to the first job. Returns earlier if they fill a command.
-async fn group(first: Job, queue: &mut mpsc::Receiver<Job>, starts_at: Instant) -> Vec<Job> {
+/// Adds the jobs that are queued by `starts_at` to the first job. Returns earlier if they fill a command, or if one
+/// device has too many of them.
+async fn group(first: Job, queue: &mut mpsc::Receiver<Job>, mut starts_at: Instant) -> Vec<Job> {
     let mut bytes = first.item.bytes;
     let mut events = first.item.events.len();
     let mut group = vec![first];
@@ -132,6 +136,10 @@ async fn group(first: Job, queue: &mut mpsc::Receiver<Job>, starts_at: Instant) 
         let Some(job) = receive_until(queue, starts_at).await else { break };
         bytes += job.item.bytes.min(ITEM_BYTES_MAX);
         events += job.item.events.len();
+        let same_device = || group.iter().filter(|other| other.item.sender == job.item.sender);
+        if starts_at > Instant::now() && same_device().count() + 1 >= DEVICE_ITEMS_DELAYED_MAX {
+            starts_at = Instant::now();
+        }
         group.push(job);
     }
     group
