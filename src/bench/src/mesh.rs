@@ -36,6 +36,9 @@ const IN_FLIGHT_MAX: usize = 2_000;
 const GROWTH_MAX: f64 = 1.1;
 /// Units and sensors that the hour's changes are about.
 const UNITS: u32 = 100;
+/// The `CIRCUIT_FAILURE_THRESHOLD` that the manual recommends. With the default, a device that polls while it pushes
+/// at full speed may open its circuit breaker, and then sends nothing more.
+const DEVICE_FAILURES_MAX: u32 = 1_000_000;
 
 /// The sizes and durations of a run.
 #[derive(Clone, Copy)]
@@ -124,12 +127,11 @@ async fn measure(arguments: &BenchArguments, directory: &Path) -> anyhow::Result
     if arguments.wants("mesh/returning-node/memory") {
         rows = reconnection_rows(parameters, directory).await?;
     }
+    let peat_mesh =
+        PeatMesh { pushes: true, failures_max: DEVICE_FAILURES_MAX, ..PeatMesh::default() };
     for (name, habits) in [
         ("mesh/hour/gentle", PeerProfile::Gentle),
-        (
-            "mesh/hour/peat-mesh-0.6",
-            PeerProfile::PeatMesh(PeatMesh { pushes: true, ..PeatMesh::default() }),
-        ),
+        ("mesh/hour/peat-mesh-0.6", PeerProfile::PeatMesh(peat_mesh)),
     ] {
         if !arguments.wants(name) {
             continue;
