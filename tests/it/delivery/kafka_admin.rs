@@ -12,6 +12,9 @@ use crate::support::wait_for;
 
 /// How long the broker may take for a request, in ms.
 const REQUEST_TIMEOUT_MS: [u8; 4] = 30_000_i32.to_be_bytes();
+/// Kafka's error codes.
+const NO_ERROR: i16 = 0;
+const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 /// The length of an array with one element.
 const ONE: [u8; 4] = 1_i32.to_be_bytes();
 const NONE: [u8; 4] = 0_i32.to_be_bytes();
@@ -42,17 +45,22 @@ pub(super) async fn create_topic(
         return;
     }
     for partition in 0..partitions {
-        // ListOffsets, for the partition's end.
-        let query = [&partition.to_be_bytes()[..], &(-1_i64).to_be_bytes()].concat();
-        let body = [&(-1_i32).to_be_bytes()[..], &[0], &ONE, &string(topic), &ONE, &query];
-        request(kafka, (2, 2), &body.concat(), 18 + topic.len()).await;
+        wait_for_partition(kafka, (topic, partition), NO_ERROR).await;
     }
 }
 
-/// Deletes a topic.
+/// Deletes a topic. The controller responds before the broker has removed it, so this also waits for the broker.
 pub(super) async fn delete_topic(kafka: &Server, topic: &str) {
     let body = [&ONE[..], &string(topic), &REQUEST_TIMEOUT_MS];
     request(kafka, (20, 2), &body.concat(), 10 + topic.len()).await;
+    wait_for_partition(kafka, (topic, 0), UNKNOWN_TOPIC_OR_PARTITION).await;
+}
+
+/// Repeats ListOffsets for a partition's end until the broker responds with `code`.
+async fn wait_for_partition(kafka: &Server, (topic, partition): (&str, i32), code: i16) {
+    let query = [&partition.to_be_bytes()[..], &(-1_i64).to_be_bytes()].concat();
+    let body = [&(-1_i32).to_be_bytes()[..], &[0], &ONE, &string(topic), &ONE, &query];
+    request_until(kafka, (2, 2), &body.concat(), (18 + topic.len(), code)).await;
 }
 
 /// Deletes all records in a topic's first partition.
@@ -72,7 +80,17 @@ pub(super) async fn allow(kafka: &Server, topic: &str, operation: Operation) {
 }
 
 /// Repeats a request until the error code at `error_at` in its response is zero.
-async fn request(kafka: &Server, (api, version): (i16, i16), body: &[u8], error_at: usize) {
+async fn request(kafka: &Server, api_version: (i16, i16), body: &[u8], error_at: usize) {
+    request_until(kafka, api_version, body, (error_at, NO_ERROR)).await;
+}
+
+/// Repeats a request until the error code at `error_at` in its response is `expected`.
+async fn request_until(
+    kafka: &Server,
+    (api, version): (i16, i16),
+    body: &[u8],
+    (error_at, expected): (usize, i16),
+) {
     let head = [&api.to_be_bytes()[..], &version.to_be_bytes(), &ONE, &string("test")].concat();
     let length = i32::try_from(head.len() + body.len()).expect("a small request").to_be_bytes();
     let send = || -> std::io::Result<()> {
@@ -81,9 +99,9 @@ async fn request(kafka: &Server, (api, version): (i16, i16), body: &[u8], error_
         // The response's length and correlation ID come first.
         let mut response = vec![0; 8 + error_at + 2];
         link.read_exact(&mut response)?;
-        match response[8 + error_at..] {
-            [0, 0] => Ok(()),
-            ref code => Err(std::io::Error::other(format!("Kafka's error {code:?}"))),
+        match i16::from_be_bytes([response[8 + error_at], response[9 + error_at]]) {
+            code if code == expected => Ok(()),
+            code => Err(std::io::Error::other(format!("Kafka's error code {code}"))),
         }
     };
     wait_for(&format!("Kafka request {api}"), TIMEOUT, || std::future::ready(send())).await;
