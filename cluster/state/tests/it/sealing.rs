@@ -32,11 +32,11 @@ fn genesis(cluster: &Cluster) -> SealedSecret {
 #[test]
 fn every_space_that_holds_encrypted_secrets_is_listed_for_rewrap() {
     let source = include_str!("../../src/space.rs");
-    let holders: Vec<&str> = source
-        .lines()
-        .zip(source.lines().skip(1))
-        .filter(|(doc, _)| doc.contains("value: [`crate::record::SealedSecret`]"))
-        .map(|(_, space)| space.trim().split(' ').next().unwrap())
+    let lines: Vec<&str> = source.lines().map(str::trim).collect();
+    let holders: Vec<&str> = (0..lines.len())
+        .filter(|at| lines[*at].contains("value: [`crate::record::SealedSecret`]"))
+        .map(|at| lines[at..].iter().find(|line| !line.starts_with("///")).unwrap())
+        .map(|space| space.split(' ').next().unwrap())
         .collect();
     let listed: Vec<String> = SEALED.iter().map(|space| format!("{space:?}")).collect();
     assert_eq!(holders, listed);
