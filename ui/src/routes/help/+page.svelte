@@ -26,6 +26,7 @@
 </script>
 
 <Heading title="Help" about="A page's URL is /_ followed by the API path of the resource that it shows.">
+  <a class="button" href={to`/help/api`}>API reference</a>
   <a class="button" href="/openapi.json" download>Download the OpenAPI document</a>
   <a class="button" href="/schemas" download="schemas.json">Download the list of event schemas</a>
 </Heading>

@@ -1,0 +1,6 @@
+<!-- @component A description whose `backticks` mark code. Everything else is plain text. -->
+<script lang="ts">
+  let { text = '' }: { text?: string } = $props();
+</script>
+
+{#each text.split('`') as part, index (index)}{#if index % 2}<code>{part}</code>{:else}{part}{/if}{/each}
