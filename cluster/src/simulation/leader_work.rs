@@ -136,6 +136,7 @@ impl Worker {
             ahead: Vec::new(),
             round: None,
             checkpoint: None,
+            delivered: None,
         };
         let command = CommitCursors { fence, advances: vec![advance] };
         self.propose(Command::CommitCursors(command), fence).await;

@@ -23,12 +23,14 @@ const ROW_BYTES: usize = 64;
 /// Whether rows of a space are worth caching. `apply` doesn't read appended rows back, and looks up
 /// some other rows only to confirm their absence.
 fn is_cacheable(space: u8) -> bool {
-    const APPENDED: [u8; 6] = [
+    const APPENDED: [u8; 8] = [
         Space::Audit.byte(),
         Space::Journal.byte(),
         Space::DocumentChange.byte(),
         Space::DocumentBase.byte(),
+        Space::DocumentCheckpoint.byte(),
         Space::ChangeIndex.byte(),
+        Space::EventIndex.byte(),
         Space::ChangePart.byte(),
     ];
     !APPENDED.contains(&space)

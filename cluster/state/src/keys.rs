@@ -306,7 +306,7 @@ pub fn change_sequence(key: &[u8]) -> Option<u64> {
     key.split_last_chunk::<8>().map(|(_, first)| u64::from_be_bytes(*first))
 }
 
-/// Returns the key of a part of a document's base.
+/// Returns the key of a part of a document's base or checkpoint.
 pub fn document_base(org: &OrgId, app: &AppId, document: &DocumentKey, part: u32) -> Vec<u8> {
     of_document(org, app, document).part(part).into_bytes()
 }

@@ -181,6 +181,8 @@ spaces! {
     ForwardingCredentials = 0x45 in Records, "forwarding_credentials";
     /// key: owner (encoded like a chain) + be64 log index; value: [`crate::record::Job`].
     Job = 0x46 in Records, "job";
+    /// key: `org`; value: [`crate::record::HistoryUsage`]. Since version 8.
+    HistoryUsage = 0x47 in Records, "history_usage";
     /// key: `org` + be64 last sequence of the row; value: [`crate::record::JournalRow`].
     Journal = 0x50 in Journal, "journal";
     /// key: `org app document`; value: [`crate::record::Document`].
@@ -188,17 +190,20 @@ spaces! {
     /// key: `org app document` + be64 document sequence of the first change; value:
     /// [`crate::record::ChangeRow`].
     DocumentChange = 0x61 in Documents, "document_change";
-    /// key: `org app document` + be32 part; value: up to 1 MiB of the document's saved form.
+    /// key: `org app document` + be32 part; value: up to 1 MiB of the document's saved form, or of a
+    /// checkpoint at its floor.
     DocumentBase = 0x62 in Documents, "document_base";
     /// key: `org app document` + 32-byte change hash; value: be64 document sequence, then a
-    /// [`crate::record::Arrival`] if known. Outlives the journal.
+    /// [`crate::record::Arrival`] if known. Outlives the journal; deleted only by history retention.
     ChangeIndex = 0x63 in Documents, "change_index";
     /// key: `org app` + event ID (32 bytes); value: empty. Snapshots and tombstones, which are not
-    /// identified by a change hash.
+    /// identified by a change hash. A document with a floor gets rows only for tombstones.
     EventIndex = 0x64 in Documents, "event_index";
     /// key: `org app document` + 32-byte staging ID + be32 part; value: one part of a payload too
     /// large for one command, kept until used.
     ChangePart = 0x65 in Documents, "change_part";
+    /// key: `org app document` + be32 part; value: up to 1 MiB of the document's checkpoint. Since version 8.
+    DocumentCheckpoint = 0x66 in Documents, "document_checkpoint";
 }
 
 /// All key spaces whose values are [`crate::record::SealedSecret`]s, in key order.

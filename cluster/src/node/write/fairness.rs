@@ -34,6 +34,7 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
         Command::ChangeAccess(change) => change.owner()?,
         Command::CreateOrganization(c) => &c.org_id,
         Command::UpdateOrganization(c) => &c.org_id,
+        Command::SetHistoryRetention(c) => &c.org_id,
         Command::DeleteOrganization(c) => &c.org_id,
         Command::CreateFormation(c) => &c.org_id,
         Command::UpdateFormation(c) => &c.org_id,
@@ -70,6 +71,11 @@ pub(crate) fn organization(command: &Command) -> Option<OrgId> {
         | Command::AppendChanges(_)
         | Command::StagePart(_)
         | Command::CompactDocument(_)
+        | Command::CheckpointDocument(_)
+        | Command::TrimHistory(_)
+        | Command::ForgetChanges(_)
+        | Command::PurgeReplacedChanges(_)
+        | Command::ReportHistoryUsage(_)
         | Command::CommitCursors(_)
         | Command::TrimJournal(_)
         | Command::RememberPeers(_)

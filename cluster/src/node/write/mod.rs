@@ -248,6 +248,7 @@ fn frees_space(command: &Command) -> bool {
         Command::DeleteOrganization(_)
             | Command::DeleteFormation(_)
             | Command::DeleteSink(_)
+            | Command::SetHistoryRetention(_)
             | Command::UpdateSettings(_)
     )
 }

@@ -83,6 +83,7 @@ impl Subject {
             },
             Command::CreateOrganization(c) => organization(Action::CreateOrganization, &c.org_id),
             Command::UpdateOrganization(c) => organization(Action::UpdateOrganization, &c.org_id),
+            Command::SetHistoryRetention(c) => organization(Action::UpdateOrganization, &c.org_id),
             Command::DeleteOrganization(c) => organization(Action::DeleteOrganization, &c.org_id),
             Command::CreateFormation(c) => {
                 formation(Action::CreateFormation, &c.org_id, c.app_id.as_str())
@@ -175,6 +176,11 @@ impl Subject {
             | Command::AppendChanges(_)
             | Command::StagePart(_)
             | Command::CompactDocument(_)
+            | Command::CheckpointDocument(_)
+            | Command::TrimHistory(_)
+            | Command::ForgetChanges(_)
+            | Command::PurgeReplacedChanges(_)
+            | Command::ReportHistoryUsage(_)
             | Command::CommitCursors(_)
             | Command::TrimJournal(_)
             | Command::RememberPeers(_)

@@ -1,22 +1,16 @@
 //! Compaction: the leader's saved form of a document replaces the changes that the form covers.
 
-use super::documents::{OpenDocument, check_saved_form};
+use super::documents::OpenDocument;
 use super::staging;
 use super::work::{ApplyContext, Decided, echo, reject};
-use crate::command::{CompactDocument, SavedForm};
+use crate::command::CompactDocument;
 use crate::outcome::Outcome;
 use crate::rejection::Message;
 
 /// Replaces the base and the changes that a saved form covers.
 pub(super) fn compact(work: &mut ApplyContext<'_>, command: CompactDocument) -> Decided {
     let CompactDocument { org_id, app_id, document, through, saved, .. } = command;
-    let saved = match saved {
-        SavedForm::Inline(bytes) => bytes,
-        SavedForm::Staged { id, parts } => {
-            staging::take(work, (&org_id, &app_id, &document), &id, parts)?
-        }
-    };
-    check_saved_form(&saved)?;
+    let saved = staging::take_saved(work, (&org_id, &app_id, &document), saved)?;
     let mut open = OpenDocument::open(work, &org_id, &app_id, &document)?;
     if !open.existed {
         return reject(Message::DocumentNotFound { document: echo(document.as_str()) });
@@ -27,6 +21,10 @@ pub(super) fn compact(work: &mut ApplyContext<'_>, command: CompactDocument) -> 
     let (base, last) = (open.record.base_sequence, open.record.document_sequence);
     if through <= base || through > last {
         return reject(Message::StaleCompaction { through, base, last });
+    }
+    // The saved form was prepared before the checkpoint or trim, and may contain forgotten changes.
+    if open.record.checkpoint.is_some() || open.record.is_trimmed() {
+        return reject(Message::StaleHistoryCommand { document: document.clone() });
     }
     open.compact(work, through, &saved)?;
     open.close(work)?;

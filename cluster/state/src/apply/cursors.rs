@@ -16,7 +16,8 @@ use crate::space::Space;
 /// Advances cursors. An invalid advance is dropped without affecting the rest.
 pub(super) fn commit(work: &mut ApplyContext<'_>, command: CommitCursors) -> Decided {
     for advance in command.advances {
-        let CursorAdvance { org_id, sink_id, acknowledged, ahead, round, checkpoint } = advance;
+        let CursorAdvance { org_id, sink_id, acknowledged, ahead, round, checkpoint, delivered } =
+            advance;
         let Some(stored) = query::cursor(&work.rows, &org_id, &sink_id)? else {
             continue;
         };
@@ -29,10 +30,11 @@ pub(super) fn commit(work: &mut ApplyContext<'_>, command: CommitCursors) -> Dec
         }
         let epoch = command.fence.epoch.unwrap_or(stored.epoch);
         let checkpoint = bounded(checkpoint).or(stored.checkpoint);
+        let delivered = delivered.max(stored.delivered);
         write(
             work,
             (&org_id, &sink_id),
-            Cursor { acknowledged, ahead, epoch, checkpoint, ..stored },
+            Cursor { acknowledged, ahead, epoch, checkpoint, delivered, ..stored },
         )?;
     }
     Ok(Outcome::Done)

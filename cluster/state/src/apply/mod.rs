@@ -25,6 +25,7 @@ mod epoch;
 mod evidence;
 mod fence;
 mod formation;
+mod history;
 mod idempotency;
 mod jobs;
 mod journal;
@@ -258,6 +259,7 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
         Command::ChangeAccess(change) => access::decide(work, actor, *change),
         Command::CreateOrganization(command) => organization::create(work, command),
         Command::UpdateOrganization(command) => organization::update(work, command),
+        Command::SetHistoryRetention(command) => organization::set_retention(work, &command),
         Command::DeleteOrganization(command) => organization::delete(work, &command),
         Command::CreateFormation(command) => formation::create(work, command),
         Command::UpdateFormation(command) => formation::update(work, command),
@@ -288,6 +290,11 @@ fn decide(work: &mut ApplyContext<'_>, actor: &Actor, command: Command) -> Decid
         Command::AppendChanges(command) => journal::append(work, command),
         Command::StagePart(command) => staging::stage(work, command),
         Command::CompactDocument(command) => compaction::compact(work, command),
+        Command::CheckpointDocument(command) => history::checkpoint(work, command),
+        Command::TrimHistory(command) => history::trim(work, command),
+        Command::ForgetChanges(command) => history::forget(work, &command),
+        Command::PurgeReplacedChanges(command) => history::purge(work, &command),
+        Command::ReportHistoryUsage(command) => history::report_usage(work, &command),
         Command::CommitCursors(command) => cursors::commit(work, command),
         Command::TrimJournal(command) => trim::trim(work, &command),
         Command::RememberPeers(command) => peers::remember(work, command),

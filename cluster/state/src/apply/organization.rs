@@ -4,12 +4,17 @@ use super::cascade;
 use super::slots;
 use super::version;
 use super::work::{ApplyContext, Decided, check_revision, echo, found, reject};
-use crate::command::{CreateOrganization, DeleteOrganization, QuotaChanges, UpdateOrganization};
+use crate::command::{
+    CreateOrganization, DeleteOrganization, QuotaChanges, SetHistoryRetention, UpdateOrganization,
+};
 use crate::ids::{DISPLAY_NAME_BYTES_MAX, OrgId, check_name};
 use crate::keys;
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{Organization, OrganizationQuotas, OrganizationRow};
+use crate::record::{
+    HISTORY_AGE_MS_MIN, HISTORY_BYTES_MIN, HistoryRetention, Organization, OrganizationQuotas,
+    OrganizationRow,
+};
 use crate::rejection::Message;
 use crate::space::{ReadError, Reader, Space};
 
@@ -43,6 +48,7 @@ pub(super) fn create(work: &mut ApplyContext<'_>, command: CreateOrganization) -
         created_at: work.entry.now,
         revision: work.entry.index,
         changed: work.last_change()?,
+        history_retention: None,
     };
     // If the organization existed before, writing this command's audit entry moves the old chain's head
     // into the row.
@@ -59,6 +65,24 @@ pub(super) fn update(work: &mut ApplyContext<'_>, command: UpdateOrganization) -
         organization.display_name = display_name;
     }
     change_quotas(&mut organization.quotas, &command.quotas);
+    organization.revision = work.entry.index;
+    organization.changed = work.last_change()?;
+    write(work, row)
+}
+
+/// Replaces an organization's retention setting. The leader trims afterward.
+pub(super) fn set_retention(work: &mut ApplyContext<'_>, command: &SetHistoryRetention) -> Decided {
+    let mut row = existing(work, &command.org_id)?;
+    let organization = &mut row.organization;
+    check_revision(command.expected_revision, organization.revision)?;
+    let retention = command.retention.unwrap_or_default();
+    if let Some(age_ms) = retention.age_ms.filter(|age_ms| *age_ms < HISTORY_AGE_MS_MIN) {
+        return reject(Message::HistoryAgeTooShort { age_ms });
+    }
+    if let Some(bytes) = retention.bytes.filter(|bytes| *bytes < HISTORY_BYTES_MIN) {
+        return reject(Message::HistoryBytesTooFew { bytes });
+    }
+    organization.history_retention = Some(retention).filter(|r| *r != HistoryRetention::default());
     organization.revision = work.entry.index;
     organization.changed = work.last_change()?;
     write(work, row)

@@ -1,11 +1,12 @@
 //! Stages the parts of a payload that is too large for one command.
 
+use super::documents::check_saved_form;
 use super::overlay::Overlay;
 use super::version;
 use super::work::{ApplyContext, Decided, reject};
 use crate::command::{
-    Command, PART_BYTES_MAX, STAGED_BYTES_MAX, STAGED_PARTS_MAX, SavedForm, SequencedEvent,
-    StagePart,
+    CheckpointDocument, Command, CompactDocument, PART_BYTES_MAX, STAGED_BYTES_MAX,
+    STAGED_PARTS_MAX, SavedForm, SequencedEvent, StagePart, TrimHistory,
 };
 use crate::hash::sha256;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
@@ -35,9 +36,21 @@ pub(super) fn referenced_parts(command: &Command) -> Vec<Vec<u8>> {
                 }
             }
         }
-        Command::CompactDocument(compact) => {
-            if let SavedForm::Staged { id, parts } = &compact.saved {
-                add(&compact.org_id, &compact.app_id, &compact.document, id, *parts);
+        Command::CompactDocument(CompactDocument { org_id, app_id, document, saved, .. })
+        | Command::CheckpointDocument(CheckpointDocument {
+            org_id, app_id, document, saved, ..
+        }) => {
+            if let SavedForm::Staged { id, parts } = saved {
+                add(org_id, app_id, document, id, *parts);
+            }
+        }
+        Command::TrimHistory(TrimHistory {
+            org_id, app_id, document, base: Some(base), ..
+        }) => {
+            for saved in std::iter::once(&base.saved).chain(&base.remainder) {
+                if let SavedForm::Staged { id, parts } = saved {
+                    add(org_id, app_id, document, id, *parts);
+                }
             }
         }
         Command::SettleLetters(settle) => {
@@ -97,6 +110,20 @@ pub(super) fn take(
         return reject(Message::StagedHashMismatch { id: *id });
     }
     Ok(joined)
+}
+
+/// Returns the bytes of a saved form, and deletes its parts if it was staged. Rejects an empty one.
+pub(super) fn take_saved(
+    work: &mut ApplyContext<'_>,
+    document: (&OrgId, &AppId, &DocumentKey),
+    saved: SavedForm,
+) -> Decided<Vec<u8>> {
+    let saved = match saved {
+        SavedForm::Inline(bytes) => bytes,
+        SavedForm::Staged { id, parts } => take(work, document, &id, parts)?,
+    };
+    check_saved_form(&saved)?;
+    Ok(saved)
 }
 
 /// Rejects an invalid document key.

@@ -60,6 +60,9 @@ pub struct CursorAdvance {
     /// Replaces [`crate::record::Cursor::checkpoint`]; `None` keeps it. Requires version 8 if set.
     #[n(5)]
     pub checkpoint: Option<String>,
+    /// Raises [`crate::record::Cursor::delivered`] to this total. Requires version 8 if set.
+    #[n(6)]
+    pub delivered: Option<u64>,
 }
 
 /// Deletes journal rows whose last event is at or below `through`.

@@ -13,6 +13,7 @@ mod dead_letter;
 mod delivery;
 mod enrollment;
 mod formation;
+mod history;
 mod job;
 mod journal;
 mod leader;
@@ -43,6 +44,10 @@ pub use enrollment::{
     CreateToken, DeleteToken, DenyEnrollment, ReopenEnrollment, RequestEnrollment, RevokeToken,
 };
 pub use formation::{CreateFormation, DeleteFormation, UpdateFormation};
+pub use history::{
+    CheckpointDocument, ForgetChanges, HISTORY_ROWS_MAX, PurgeReplacedChanges, ReportHistoryUsage,
+    SetHistoryRetention, TrimHistory, TrimmedBase,
+};
 pub use job::{CancelJob, ReportJob, StartJob};
 pub use journal::{
     AppendChanges, CompactDocument, DocumentBatch, EventBody, NewEvent, PART_BYTES_MAX, RowForm,
@@ -65,8 +70,8 @@ pub use settings::{
 };
 pub use sink::{CreateSink, DeleteSink, SeekSink, SeekTarget, UpdateSink};
 pub use version::{
-    ACCESS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION, IDENTITY_FROM, IMAGES_FROM,
-    MESSAGE_IDS_FROM, PEAT_NODE_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
+    ACCESS_FROM, CHECKPOINTS_FROM, DELIVERY_FROM, DIVERGENCE_FROM, FIRST_VERSION, IDENTITY_FROM,
+    IMAGES_FROM, MESSAGE_IDS_FROM, PEAT_NODE_FROM, RELEASE_FROM, REPAIR_FROM, SHARED_PORT_FROM,
 };
 
 use crate::ids::Hash32;
@@ -239,6 +244,8 @@ pub enum Command {
     StartJob(#[n(0)] StartJob),
     #[n(100)]
     CancelJob(#[n(0)] CancelJob),
+    #[n(112)]
+    SetHistoryRetention(#[n(0)] SetHistoryRetention),
     // Leader-only commands.
     #[n(32)]
     InitializeCluster(#[n(0)] InitializeCluster),
@@ -270,6 +277,16 @@ pub enum Command {
     ReportForwarding(#[n(0)] ReportForwarding),
     #[n(102)]
     ReportJob(#[n(0)] ReportJob),
+    #[n(113)]
+    CheckpointDocument(#[n(0)] CheckpointDocument),
+    #[n(114)]
+    TrimHistory(#[n(0)] TrimHistory),
+    #[n(115)]
+    ForgetChanges(#[n(0)] ForgetChanges),
+    #[n(116)]
+    PurgeReplacedChanges(#[n(0)] PurgeReplacedChanges),
+    #[n(117)]
+    ReportHistoryUsage(#[n(0)] ReportHistoryUsage),
 }
 
 impl Command {
@@ -293,6 +310,11 @@ impl Command {
             Command::RewrapSecrets(c) => Some(c.fence),
             Command::ReportForwarding(c) => Some(c.fence),
             Command::ReportJob(c) => Some(c.fence),
+            Command::CheckpointDocument(c) => Some(c.fence),
+            Command::TrimHistory(c) => Some(c.fence),
+            Command::ForgetChanges(c) => Some(c.fence),
+            Command::PurgeReplacedChanges(c) => Some(c.fence),
+            Command::ReportHistoryUsage(c) => Some(c.fence),
             _ => None,
         }
     }

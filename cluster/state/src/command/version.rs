@@ -17,7 +17,7 @@
 //!   version 8   diverged documents, the sending device in events, shared keys, devices without certificates,
 //!               unwrapping of peat-node's content, message IDs instead of rejection texts in idempotency
 //!               records, document images, redaction, checkpoints, repairs and verification of sinks,
-//!               the shared port
+//!               the shared port, checkpoints of documents, history retention
 //! ```
 //!
 //! # Adding a command or a new form of one
@@ -43,10 +43,10 @@
 //! Never change a command's minimum version afterward: the logs of running clusters depend on it.
 
 use super::{
-    Command, CreateFormation, Entitlement, EventBody, NewEvent, SequencedEvent, SinkUpdate,
-    StartJob, UpdateFormation,
+    ChangeAccess, Command, CreateFormation, Entitlement, EventBody, NewEvent, SequencedEvent,
+    SinkUpdate, StartJob, UpdateFormation,
 };
-use crate::record::{Peer, SinkFilter, SinkKind, SinkStart};
+use crate::record::{GuardedAction, Peer, SinkFilter, SinkKind, SinkStart};
 
 /// The oldest possible cluster version, which every build supports.
 pub const FIRST_VERSION: u16 = 4;
@@ -68,10 +68,13 @@ pub const PEAT_NODE_FROM: u16 = 8;
 pub const MESSAGE_IDS_FROM: u16 = 8;
 /// The first cluster version in which events can carry document images, for the `state` payload and redaction.
 pub const IMAGES_FROM: u16 = 8;
-/// The first cluster version in which sinks have checkpoints and warnings, and can be repaired and verified.
+/// The first cluster version in which sinks have checkpoints and warnings, can be repaired and verified, count
+/// their deliveries, and name the event of each attempt.
 pub const REPAIR_FROM: u16 = 8;
 /// The first cluster version in which formations can use the shared port.
 pub const SHARED_PORT_FROM: u16 = 8;
+/// The first cluster version in which documents have checkpoints and organizations have history retention.
+pub const CHECKPOINTS_FROM: u16 = 8;
 
 impl Command {
     /// Returns the minimum version that both the cluster and the build need for this command.
@@ -120,7 +123,17 @@ impl Command {
             Command::CommitCursors(c) if c.advances.iter().any(|one| one.checkpoint.is_some()) => {
                 REPAIR_FROM
             }
-            Command::ReportSink(c) => match c.news {
+            Command::CommitCursors(c) if c.advances.iter().any(|one| one.delivered.is_some()) => {
+                REPAIR_FROM
+            }
+            Command::ReportSink(c) => match &c.news {
+                SinkUpdate::Tried { attempts, .. }
+                    if attempts
+                        .iter()
+                        .any(|one| one.event_id.is_some() || one.document.is_some()) =>
+                {
+                    REPAIR_FROM
+                }
                 SinkUpdate::Tried { .. } | SinkUpdate::CatchesUp(_) | SinkUpdate::Halted(_) => {
                     DELIVERY_FROM
                 }
@@ -159,6 +172,14 @@ impl Command {
             | Command::DiscardLetters(_)
             | Command::SettleLetters(_)
             | Command::SeekSink(_) => DELIVERY_FROM,
+            Command::ChangeAccess(change)
+                if matches!(
+                    **change,
+                    ChangeAccess::RequestApproval { act: GuardedAction::LimitHistory(_), .. }
+                ) =>
+            {
+                CHECKPOINTS_FROM
+            }
             Command::ChangeAccess(_) => IDENTITY_FROM,
             Command::UpdateSettings(c) => match c.releases_restored {
                 None => FIRST_VERSION,
@@ -195,6 +216,12 @@ impl Command {
                 false => FIRST_VERSION,
                 true => 5,
             },
+            Command::SetHistoryRetention(_)
+            | Command::CheckpointDocument(_)
+            | Command::TrimHistory(_)
+            | Command::ForgetChanges(_)
+            | Command::PurgeReplacedChanges(_)
+            | Command::ReportHistoryUsage(_) => CHECKPOINTS_FROM,
             Command::InitializeCluster(c) => c.settings.version.max(FIRST_VERSION),
             Command::RaiseVersion(c) => c.version.max(FIRST_VERSION),
         }

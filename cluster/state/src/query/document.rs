@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{corrupt, decode, formations, node_of_key, record, records, revocation, scan_records};
+use super::history::{document_base, scan_rows};
+use super::{corrupt, decode, formations, node_of_key, record, revocation, scan_records};
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use crate::keys;
-use crate::record::{Arrival, ChangeRow, Document, DocumentSummary, StoredChange};
+use crate::record::{Arrival, Document, DocumentSummary, StoredChange};
 use crate::space::{ReadError, Reader, Space};
 
 /// All bytes of a document. Automerge loads the base followed by the changes.
@@ -13,7 +14,7 @@ use crate::space::{ReadError, Reader, Space};
 pub struct DocumentContent {
     /// The document's head record.
     pub document: Document,
-    /// The saved form; empty if there is no base.
+    /// The saved form or a checkpoint; empty if there is no base.
     pub base: Vec<u8>,
     /// The changes after the base, in document order.
     pub changes: Vec<StoredChange>,
@@ -136,6 +137,8 @@ pub fn documents_changed_after(
 }
 
 /// Returns all bytes of a document, or `None` if it doesn't exist. A deleted document has no bytes.
+///
+/// The cost grows with the retained history. To load the current state, use [`super::document_state`].
 pub fn document_content(
     reader: &dyn Reader,
     org: &OrgId,
@@ -145,14 +148,12 @@ pub fn document_content(
     let Some(head) = self::document(reader, org, app, document)? else {
         return Ok(None);
     };
-    let range = keys::document_range(org, app, document);
-    let mut base = Vec::new();
-    reader.scan(Space::DocumentBase, &range.0, &range.1, false, &mut |_, part| {
-        base.extend_from_slice(part);
+    let base = document_base(reader, org, app, document)?;
+    let mut changes = Vec::new();
+    scan_rows(reader, (org, app), document, (head.base_sequence, 0), &mut |_, change| {
+        changes.push(change);
         true
     })?;
-    let rows: Vec<ChangeRow> = records(reader, Space::DocumentChange, &range, usize::MAX)?;
-    let changes = rows.into_iter().flat_map(ChangeRow::into_changes).collect();
     Ok(Some(DocumentContent { document: head, base, changes }))
 }
 
@@ -175,11 +176,21 @@ pub fn change_hashes(
     app: &AppId,
     document: &DocumentKey,
 ) -> Result<Vec<Hash32>, ReadError> {
+    first_change_hashes(reader, (org, app), document, usize::MAX)
+}
+
+/// Returns the first `limit` of [`change_hashes`].
+pub fn first_change_hashes(
+    reader: &dyn Reader,
+    (org, app): (&OrgId, &AppId),
+    document: &DocumentKey,
+    limit: usize,
+) -> Result<Vec<Hash32>, ReadError> {
     let range = keys::document_range(org, app, document);
     let mut hashes = Vec::new();
     reader.scan(Space::ChangeIndex, &range.0, &range.1, false, &mut |key, _| {
-        hashes.extend(keys::change_hash(key));
-        true
+        hashes.extend(keys::change_hash(key).filter(|_| hashes.len() < limit));
+        hashes.len() < limit
     })?;
     Ok(hashes)
 }

@@ -12,6 +12,7 @@ mod document;
 mod enrollment;
 mod evidence;
 mod formation;
+mod history;
 mod job;
 mod journal;
 mod membership;
@@ -34,7 +35,7 @@ pub use cluster::{clock, epoch, idempotency_record, is_initialized, origin, sett
 pub use dead_letter::{dead_letter, dead_letter_event, dead_letters};
 pub use document::{
     DocumentContent, arrival, change_hashes, device_name, document, document_content, documents,
-    documents_changed_after, has_change, scan_documents,
+    documents_changed_after, first_change_hashes, has_change, scan_documents,
 };
 pub use enrollment::{
     certificate, certificates, certificates_expiring, count_expiring, enrollment_counters,
@@ -47,6 +48,10 @@ pub use evidence::{
 };
 pub use formation::{
     active_formations, formation, formations, genesis, mesh_id_owner, peer, peers, shared_port_key,
+};
+pub use history::{
+    IndexedChange, change_sequence, document_base, document_checkpoint, document_state,
+    history_usage, history_usages, scan_change_index, scan_changes,
 };
 pub use job::{dead_letters_of_job, job, job_progress, jobs, running_jobs};
 pub use journal::{

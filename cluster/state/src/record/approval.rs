@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::HistoryRetention;
 use crate::ids::{AppId, MeshNodeId, ScopedId};
 
 /// How long an approval can be granted and used after it is requested, in ms.
@@ -31,6 +32,9 @@ pub enum GuardedAction {
     /// Disabling the two-person rule.
     #[n(3)]
     LiftRule,
+    /// Setting a history retention that is stricter than the current one. Since cluster version 8.
+    #[n(4)]
+    LimitHistory(#[n(0)] HistoryRetention),
 }
 
 impl GuardedAction {
@@ -38,7 +42,7 @@ impl GuardedAction {
     pub fn formation(&self) -> Option<&AppId> {
         match self {
             Self::ExportCredentials(app_id) | Self::EjectNode { app_id, .. } => Some(app_id),
-            Self::DeleteOrganization | Self::LiftRule => None,
+            Self::DeleteOrganization | Self::LiftRule | Self::LimitHistory(_) => None,
         }
     }
 }
@@ -51,6 +55,7 @@ impl std::fmt::Display for GuardedAction {
             Self::ExportCredentials(app) => write!(f, "showing the mesh credentials of {app}"),
             Self::EjectNode { app_id, node_id } => write!(f, "ejecting {node_id} from {app_id}"),
             Self::LiftRule => f.write_str("switching the two-person rule off"),
+            Self::LimitHistory(retention) => write!(f, "limiting document history to {retention}"),
         }
     }
 }

@@ -3,6 +3,8 @@
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
+use crate::ids::{AppId, DocumentKey, Hash32};
+
 /// Number of delivery attempts retained per sink; older ones are dropped.
 pub const ATTEMPTS_KEPT: usize = 100;
 /// Number of repairs retained per sink; older ones remain only in the audit log.
@@ -100,6 +102,12 @@ pub struct Attempt {
     /// A description of the response or failure, without credentials.
     #[n(8)]
     pub answer: String,
+    /// The ID of the first event. Since version 8.
+    #[n(9)]
+    pub event_id: Option<Hash32>,
+    /// The formation and the document of the first event. Since version 8.
+    #[n(10)]
+    pub document: Option<(AppId, DocumentKey)>,
 }
 
 /// A sink's recent delivery attempts.

@@ -1,9 +1,11 @@
 //! Stored documents: bytes and an index, never a live Automerge document.
 
+use std::collections::BTreeSet;
+
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::Divergence;
+use super::{Divergence, DocumentCheckpoint, Floor};
 use crate::ids::{DocumentKey, Hash32, PublicKey};
 
 /// A document's head record. Its bytes are a base (saved form, in parts) and changes after it.
@@ -47,6 +49,32 @@ pub struct Document {
     /// `Some(true)` while the document is nested deeper than its JSON shows. Since version 8.
     #[n(11)]
     pub too_deep: Option<bool>,
+    /// Set if loading starts from a checkpoint instead of the base. Since version 8.
+    #[n(12)]
+    pub checkpoint: Option<DocumentCheckpoint>,
+    /// Set once retention has been applied to the document. Since version 8.
+    #[n(13)]
+    pub floor: Option<Floor>,
+    /// Set while change rows of a replaced or deleted history remain, because they were too many for one
+    /// command: an estimate of their size. They are at or below `base_sequence`. Since version 8.
+    #[n(14)]
+    pub replaced_bytes: Option<u64>,
+}
+
+impl Document {
+    /// Whether the start of the current history has been trimmed, so that the base is a checkpoint.
+    pub fn is_trimmed(&self) -> bool {
+        self.floor.as_ref().is_some_and(|floor| !floor.heads.is_empty())
+    }
+
+    /// Returns the hashes that are never forgotten: the heads of the document, its floor and its
+    /// alternatives.
+    pub fn pinned_hashes(&self) -> BTreeSet<Hash32> {
+        let alternatives = self.divergence.iter().flat_map(|divergence| &divergence.alternatives);
+        let floor = self.floor.iter().flat_map(|floor| &floor.heads);
+        let others = alternatives.flat_map(|alternative| &alternative.heads);
+        self.heads.iter().chain(floor).chain(others).copied().collect()
+    }
 }
 
 /// The data that one event added after the base: one or more Automerge changes.

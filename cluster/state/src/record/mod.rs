@@ -13,6 +13,7 @@ mod document;
 mod enrollment;
 mod formation;
 mod forwarding;
+mod history;
 mod idempotency;
 mod images;
 mod job;
@@ -65,6 +66,10 @@ pub use formation::{
     PeerLink, STATIC_PEERS_MAX,
 };
 pub use forwarding::{Forwarding, ForwardingSettings};
+pub use history::{
+    DocumentCheckpoint, EVENTS_KEPT, Floor, HISTORY_AGE_MS_MIN, HISTORY_BYTES_MIN,
+    HistoryRetention, HistoryUsage,
+};
 pub use idempotency::IdempotencyRecord;
 pub use images::{Images, Splice};
 pub use job::{

@@ -5,7 +5,7 @@ use minicbor::encode::{Encoder, Error as EncodeError, Write};
 use minicbor::{Decode, Encode};
 use serde::Serialize;
 
-use super::{AuditHead, LastChange};
+use super::{AuditHead, HistoryRetention, LastChange};
 use crate::ids::OrgId;
 
 /// An organization: a tenant whose data no other organization sees.
@@ -29,6 +29,10 @@ pub struct Organization {
     /// The principal that wrote this revision. Since version 7.
     #[n(5)]
     pub changed: Option<LastChange>,
+    /// How much document history is kept; `None` keeps everything. Since version 8.
+    #[n(6)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history_retention: Option<HistoryRetention>,
 }
 
 /// An organization's row: its record, followed by the head of its audit chain.

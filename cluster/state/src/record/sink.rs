@@ -233,6 +233,10 @@ pub struct Cursor {
     /// has lost data. Opaque to the state machine. Since version 8.
     #[n(10)]
     pub checkpoint: Option<String>,
+    /// The number of events that the destination has accepted, including redeliveries. Unlike `acknowledged`, it
+    /// excludes filtered, skipped and dead-lettered events. Since version 8.
+    #[n(11)]
+    pub delivered: Option<u64>,
 }
 
 impl Cursor {

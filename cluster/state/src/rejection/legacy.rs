@@ -218,5 +218,7 @@ fn guarded_action(action: &GuardedAction) -> String {
         GuardedAction::ExportCredentials(app) => format!("showing the mesh credentials of {app}"),
         GuardedAction::EjectNode { app_id, node_id } => format!("ejecting {node_id} from {app_id}"),
         GuardedAction::LiftRule => "switching the two-person rule off".to_owned(),
+        // Texts are no longer stored in the version that has this action.
+        GuardedAction::LimitHistory(_) => action.to_string(),
     }
 }

@@ -210,6 +210,12 @@ messages! {
     130 StagedEventTooNew { 0 id: Hash32, 1 needed: u16, 2 version: u16 }
         => Invalid, INVALID_STAGED_BYTES;
     131 StagedRowMalformed { 0 id: Hash32 } => Invalid, INVALID_STAGED_BYTES;
+
+    // History retention
+    132 HistoryAgeTooShort { 0 age_ms: u64 } => Invalid, INVALID_SETTINGS;
+    133 HistoryBytesTooFew { 0 bytes: u64 } => Invalid, INVALID_SETTINGS;
+    134 HistoryRetentionOff { 0 org: OrgId } => Conflict, STALE_COMPACTION;
+    135 StaleHistoryCommand { 0 document: DocumentKey } => Conflict, STALE_COMPACTION;
 }
 
 /// The type of a record that is stored under a [`ScopedId`].

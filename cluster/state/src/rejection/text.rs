@@ -13,10 +13,11 @@ use crate::ids::{
 use crate::query::Scoped;
 use crate::record::{
     AdmissionRule, ApiToken, Approval, CERTIFICATE_BYTES_MAX, FILTER_ENTRIES_MAX, GuardedAction,
-    PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX, PROVIDER_SETTINGS_BYTES_MAX, Provider,
-    REASON_BYTES_MAX, REQUESTS_PER_FORMATION_MAX, REQUESTS_PER_SOURCE_MAX,
-    RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RoleBinding, SINK_SETTINGS_BYTES_MAX,
-    STATIC_PEERS_MAX, Session, TOKEN_LABEL_BYTES_MAX, TOKENS_PER_FORMATION_MAX,
+    HISTORY_AGE_MS_MIN, HISTORY_BYTES_MIN, PEER_ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX,
+    PROVIDER_SETTINGS_BYTES_MAX, Provider, REASON_BYTES_MAX, REQUESTS_PER_FORMATION_MAX,
+    REQUESTS_PER_SOURCE_MAX, RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, RoleBinding,
+    SINK_SETTINGS_BYTES_MAX, STATIC_PEERS_MAX, Session, TOKEN_LABEL_BYTES_MAX,
+    TOKENS_PER_FORMATION_MAX,
 };
 
 /// Returns the current text of a message.
@@ -255,6 +256,17 @@ pub(super) fn render(message: &Message) -> String {
         StaleCompaction { through, base, last } =>
             "the saved form ends at sequence {through}, but must end after {base} and no later \
              than {last}";
+        HistoryAgeTooShort { age_ms } =>
+            "history must be kept for at least {HISTORY_AGE_MS_MIN} ms, not {age_ms}; omit the \
+             age to keep history of any age";
+        HistoryBytesTooFew { bytes } =>
+            "the size limit for history must be at least {HISTORY_BYTES_MIN} bytes, not {bytes}; \
+             omit it to keep history of any size";
+        HistoryRetentionOff { org } =>
+            "history can't be trimmed, because organization '{org}' has no retention setting";
+        StaleHistoryCommand { document } =>
+            "the checkpoint or trim doesn't match the stored history of document '{document}'; \
+             read the document again";
         JournalFull { org, used, max, needed } =>
             "the journal of '{org}' is full: {used} of {max} bytes are in use, and {needed} more \
              are needed";
@@ -303,5 +315,8 @@ fn guarded_action(action: &GuardedAction) -> String {
         GuardedAction::ExportCredentials(app) => format!("exporting the mesh credentials of {app}"),
         GuardedAction::EjectNode { app_id, node_id } => format!("ejecting {node_id} from {app_id}"),
         GuardedAction::LiftRule => "disabling the two-person rule".to_owned(),
+        GuardedAction::LimitHistory(retention) => {
+            format!("limiting document history to {retention}")
+        }
     }
 }

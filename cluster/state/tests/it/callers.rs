@@ -223,6 +223,34 @@ fn exceeding_the_session_limit_evicts_the_least_recently_used() {
     assert_eq!(query::scoped::<Session>(&cluster.rows, &session_id(0)).unwrap(), None);
 }
 
+fn days(count: u64) -> HistoryRetention {
+    HistoryRetention { age_ms: Some(count * 86_400_000), bytes: None }
+}
+
+fn set_retention(retention: Option<HistoryRetention>) -> Command {
+    let command = SetHistoryRetention { org_id: org("acme"), expected_revision: None, retention };
+    Command::SetHistoryRetention(command)
+}
+
+#[test]
+fn only_a_stricter_history_retention_needs_approval() {
+    let cluster = &mut prepared();
+    assert_eq!(by(cluster, "one (sso)", set_retention(Some(days(30)))), "done");
+    cluster.done(rule(true).into());
+    let also_by_size = HistoryRetention { bytes: Some(1 << 30), ..days(90) };
+    assert_eq!(also_by_size.to_string(), "90 d and 1 GiB");
+    for (retention, result) in [
+        (Some(days(29)), code::APPROVAL_REQUIRED),
+        (Some(also_by_size), code::APPROVAL_REQUIRED),
+        (Some(days(30)), "done"),
+        (Some(days(31)), "done"),
+        (None, "done"),
+        (Some(days(31)), code::APPROVAL_REQUIRED),
+    ] {
+        assert_eq!(by(cluster, "one (sso)", set_retention(retention)), result, "{retention:?}");
+    }
+}
+
 #[test]
 fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action() {
     let (org_id, app_id, node_id) = (org("acme"), app("alpha"), MeshNodeId::from_trusted("drone"));
@@ -248,6 +276,8 @@ fn dangerous_action_needs_another_persons_unexpired_approval_of_the_same_action(
             code::NOT_FOUND,
         ),
         (GuardedAction::LiftRule, rule(false).into(), "done"),
+        (GuardedAction::LimitHistory(days(30)), set_retention(Some(days(30))), "done"),
+        (GuardedAction::LimitHistory(days(1)), set_retention(Some(days(1))), "done"),
     ];
     for (act, command, result) in &actions {
         let cluster = &mut prepared();

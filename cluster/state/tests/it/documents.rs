@@ -68,9 +68,7 @@ fn a_snapshot_replaces_the_bytes_and_later_changes_build_on_its_heads() {
         last_modified: cluster.now,
         base_sequence: 2,
         sequence: Some(2),
-        holder: None,
-        too_deep: None,
-        divergence: None,
+        ..Document::default()
     };
     assert_eq!(now, DocumentContent { document: expected, base: saved, changes: vec![] });
     assert!(has(&cluster, "1") && has(&cluster, "s") && has(&cluster, "s before"));

@@ -11,6 +11,7 @@ mod enrollment;
 mod envelopes;
 mod evidence;
 mod golden;
+mod history;
 mod idempotency;
 mod images;
 mod invariants;

@@ -27,6 +27,14 @@ pub(in crate::apply) fn consume_approval(
             &c.org_id,
             GuardedAction::EjectNode { app_id: c.app_id.clone(), node_id: c.node_id.clone() },
         ),
+        Command::SetHistoryRetention(c) => {
+            let stored = query::organization(&work.rows, &c.org_id)?;
+            let current = stored.and_then(|organization| organization.history_retention);
+            match c.retention.filter(|retention| retention.is_stricter_than(current)) {
+                Some(retention) => (&c.org_id, GuardedAction::LimitHistory(retention)),
+                None => return Ok(()),
+            }
+        }
         _ => return Ok(()),
     };
     consume(work, actor, org, &act)

@@ -18,6 +18,7 @@ pub(super) type Fields = Vec<(&'static str, String)>;
 pub(super) enum AuditedRecord {
     Settings,
     Organization(OrgId),
+    HistoryRetention(OrgId),
     Formation(OrgId, AppId),
     Sink(OrgId, SinkId),
     Token(OrgId, TokenId),
@@ -33,6 +34,7 @@ impl AuditedRecord {
             Command::UpdateSettings(_) => Self::Settings,
             Command::CreateOrganization(c) => Self::Organization(c.org_id.clone()),
             Command::UpdateOrganization(c) => Self::Organization(c.org_id.clone()),
+            Command::SetHistoryRetention(c) => Self::HistoryRetention(c.org_id.clone()),
             Command::CreateFormation(c) => Self::Formation(c.org_id.clone(), c.app_id.clone()),
             Command::UpdateFormation(c) => Self::Formation(c.org_id.clone(), c.app_id.clone()),
             Command::CreateSink(c) => Self::Sink(c.org_id.clone(), c.sink_id.clone()),
@@ -57,6 +59,7 @@ impl AuditedRecord {
         let fields = match self {
             Self::Settings => query::settings(reader)?.map(settings),
             Self::Organization(org) => query::organization(reader, org)?.map(organization),
+            Self::HistoryRetention(org) => query::organization(reader, org)?.map(retention),
             Self::Formation(org, app) => query::formation(reader, org, app)?.map(formation),
             Self::Token(org, id) => query::token(reader, org, id)?.map(token),
             Self::Provider(name) => query::scoped(reader, name)?.map(provider),
@@ -96,6 +99,11 @@ fn organization(Organization { display_name, quotas, .. }: Organization) -> Fiel
         ("max_enrollments_per_hour", quotas.max_enrollments_per_hour.to_string()),
         ("max_journal_bytes", quotas.max_journal_bytes.to_string()),
     ]
+}
+
+fn retention(organization: Organization) -> Fields {
+    let retention = organization.history_retention.unwrap_or_default();
+    vec![("history_age_ms", list(retention.age_ms)), ("history_bytes", list(retention.bytes))]
 }
 
 fn formation(formation: Formation) -> Fields {

@@ -40,6 +40,7 @@ pub(super) fn add(samples: &mut Samples) {
             node_id: MeshNodeId::from_trusted("drone"),
         },
         GuardedAction::LiftRule,
+        GuardedAction::LimitHistory(HistoryRetention { age_ms: Some(7), bytes: Some(300) }),
     ]);
     records(samples);
 }

@@ -11,6 +11,7 @@ mod delivery;
 mod divergence;
 mod enrollment;
 mod evidence;
+mod history;
 mod images;
 mod peat_node;
 mod rejections;
@@ -54,6 +55,7 @@ fn organization() -> Organization {
         created_at: 1,
         revision: 2,
         changed: None,
+        history_retention: None,
     }
 }
 
@@ -277,6 +279,7 @@ fn command_parts(samples: &mut Samples, fence: Fence) {
     samples.add("full", &idempotency);
     samples.add("full", &make::actor("admin"));
     samples.add("full", &fence);
+    history::add(samples, fence);
     samples.add("full", &change());
     let bodies = [
         change(),

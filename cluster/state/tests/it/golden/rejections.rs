@@ -221,5 +221,9 @@ fn messages() -> Vec<Message> {
         StagedEventMalformed { id: Hash32([1; 32]) },
         StagedEventTooNew { id: Hash32([1; 32]), needed: 2, version: 3 },
         StagedRowMalformed { id: Hash32([1; 32]) },
+        HistoryAgeTooShort { age_ms: 1 },
+        HistoryBytesTooFew { bytes: 1 },
+        HistoryRetentionOff { org: org("acme") },
+        StaleHistoryCommand { document: doc("a") },
     ]
 }

@@ -12,6 +12,11 @@ pub(super) fn add(samples: &mut Samples) {
     samples.add("checkpoint", &CursorAdvance { checkpoint: checkpoint(), ..advance });
     let cursor = Cursor { origin: Some(300), checkpoint: checkpoint(), ..Cursor::default() };
     samples.add("checkpoint", &cursor);
+    let delivered = Some(300);
+    samples.add("delivered", &CursorAdvance { delivered, ..make::advance("acme", "S1", 3, &[]) });
+    samples.add("delivered", &Cursor { delivered, ..Cursor::default() });
+    let (event_id, document) = (Some(make::hash("event")), Some((app("alpha"), doc("notes:1"))));
+    samples.add("event", &Attempt { event_id, document, ..make::attempt(300) });
     samples.add_variants(&[RepairFrom::After(300), RepairFrom::Origin, RepairFrom::Snapshot]);
     let (reason, warnings) = (|| "the table is empty".to_owned(), vec!["compacted".to_owned()]);
     samples.add_variants(&[

@@ -284,6 +284,7 @@ pub(crate) fn advance(
         ahead: ahead.to_vec(),
         round: None,
         checkpoint: None,
+        delivered: None,
     }
 }
 
@@ -415,5 +416,7 @@ pub(crate) fn attempt(sequence: u64) -> Attempt {
         delivered: false,
         status: Some(503),
         answer: "later".into(),
+        event_id: None,
+        document: None,
     }
 }

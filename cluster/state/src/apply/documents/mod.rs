@@ -1,19 +1,16 @@
 //! A document's rows while events are added to it: head record, base, changes, index.
 
+mod content;
+
 use super::version;
 use super::work::{ApplyContext, Decided, reject};
 use crate::codec;
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId};
 use crate::keys;
 use crate::query;
-use crate::record::{Arrival, ChangeRow, Divergence, Document, StoredChange};
+use crate::record::{Arrival, Divergence, Document, StoredChange};
 use crate::rejection::Message;
 use crate::space::{Reader, Space};
-
-/// Size in bytes of one part of a base; the last part may be smaller.
-const BASE_PART_BYTES: usize = 1 << 20;
-/// A row of changes is closed at this size, because a compaction may have to rewrite the row.
-const CHANGE_ROW_BYTES: usize = 64 << 10;
 
 /// The first cluster version in which a snapshot re-creates a deleted document.
 const REVIVED_FROM: u16 = 5;
@@ -102,6 +99,7 @@ impl<'d> OpenDocument<'d> {
         // The lookup above showed that the index has no such row.
         let index = keys::change_index(&self.row, &hash);
         work.rows.put_fresh(Space::ChangeIndex, index, self.index_value());
+        self.count_after_checkpoint(1, bytes.len());
         self.store_change(work, sequence, StoredChange { hash, bytes });
         self.record.heads.retain(|head| !deps.contains(head));
         if let Err(position) = self.record.heads.binary_search(&hash) {
@@ -118,7 +116,7 @@ impl<'d> OpenDocument<'d> {
         event_id: &Hash32,
         extension: Extension,
     ) -> Decided<Option<u64>> {
-        if self.record.deleted || !self.index_event(work, event_id)? {
+        if self.record.deleted || !self.index_snapshot(work, event_id)? {
             return Ok(None);
         }
         let Extension { mut heads, deps, hashes, change } = extension;
@@ -139,9 +137,14 @@ impl<'d> OpenDocument<'d> {
             });
         }
         let sequence = self.next_event(work);
-        for hash in heads.iter().chain(&hashes) {
+        for hash in &hashes {
+            self.index_stored_change(work, hash)?;
+        }
+        // A head that isn't among the new changes is stored by an earlier event, and keeps its row.
+        for hash in &heads {
             self.index_change(work, hash)?;
         }
+        self.count_after_checkpoint(hashes.len(), change.bytes.len());
         self.store_change(work, sequence, change);
         heads.sort_unstable();
         heads.dedup();
@@ -161,7 +164,7 @@ impl<'d> OpenDocument<'d> {
         saved: &[u8],
     ) -> Decided<Option<u64>> {
         let stays_deleted = self.record.deleted && version::current(&work.rows)? < REVIVED_FROM;
-        if stays_deleted || !self.index_event(work, event_id)? {
+        if stays_deleted || !self.index_snapshot(work, event_id)? {
             return Ok(None);
         }
         check_saved_form(saved)?;
@@ -169,14 +172,13 @@ impl<'d> OpenDocument<'d> {
         let sequence = self.next_event(work);
         // Later changes build on the heads, whether or not they are among the new hashes.
         for hash in heads.iter().chain(hashes) {
-            self.index_change(work, hash)?;
+            self.index_stored_change(work, hash)?;
         }
         heads.sort_unstable();
         heads.dedup();
         self.record.heads = heads;
-        self.drop_bytes(work)?;
+        self.drop_bytes(work, sequence)?;
         self.write_base(work, saved)?;
-        self.record.base_sequence = sequence;
         Ok(Some(sequence))
     }
 
@@ -190,8 +192,7 @@ impl<'d> OpenDocument<'d> {
             return Ok(None);
         }
         let sequence = self.next_event(work);
-        self.drop_bytes(work)?;
-        self.record.base_sequence = sequence;
+        self.drop_bytes(work, sequence)?;
         self.record.deleted = true;
         self.record.divergence = None;
         Ok(Some(sequence))
@@ -207,7 +208,7 @@ impl<'d> OpenDocument<'d> {
         divergence: Divergence,
     ) -> Decided<Option<u64>> {
         let is_empty = self.record.deleted || self.record.heads.is_empty();
-        if is_empty || !self.index_event(work, event_id)? {
+        if is_empty || !self.index_snapshot(work, event_id)? {
             return Ok(None);
         }
         // The changes in one row have consecutive sequences, and this event takes a sequence.
@@ -219,78 +220,6 @@ impl<'d> OpenDocument<'d> {
         self.record.holder = divergence.holders.first().copied();
         self.record.divergence = (!divergence.alternatives.is_empty()).then_some(divergence);
         Ok(Some(sequence))
-    }
-
-    /// Replaces the base and the changes up to `through` with a saved form. Emits no event.
-    pub(super) fn compact(
-        &mut self,
-        work: &mut ApplyContext<'_>,
-        through: u64,
-        saved: &[u8],
-    ) -> Decided<()> {
-        let (start, _) = keys::document_range(self.org, self.app, self.key);
-        let last = keys::document_change(&self.row, through);
-        let (mut keys, mut changes, mut bytes) = (Vec::new(), 0_u64, 0_u64);
-        let mut later = Vec::new();
-        let end = keys::after((last.clone(), Vec::new()), &last).0;
-        query::scan_records(
-            &work.rows,
-            Space::DocumentChange,
-            &(start, end),
-            false,
-            &mut |key, row: ChangeRow| {
-                let first = keys::change_sequence(key).unwrap_or(through);
-                for (sequence, change) in (first..).zip(row.into_changes()) {
-                    if sequence <= through {
-                        changes += 1;
-                        bytes += change.bytes.len() as u64;
-                    } else {
-                        later.push(change);
-                    }
-                }
-                keys.push(key.to_vec());
-                true
-            },
-        )?;
-        for key in keys {
-            work.rows.delete(Space::DocumentChange, key)?;
-        }
-        self.record.changes = self.record.changes.saturating_sub(changes);
-        self.record.bytes = self.record.bytes.saturating_sub(bytes);
-        // The last row may hold changes that the saved form doesn't cover.
-        self.newest = NewestChanges { first: through + 1, changes: later, bytes: 0 };
-        self.write_changes(work);
-        let range = keys::document_range(self.org, self.app, self.key);
-        let base = work.rows.delete_range(Space::DocumentBase, &range, &|_| true)?;
-        self.record.bytes = self.record.bytes.saturating_sub(base.bytes);
-        self.write_base(work, saved)?;
-        self.record.base_sequence = through;
-        Ok(())
-    }
-
-    /// Appends an event's data after the existing changes.
-    fn store_change(&mut self, work: &mut ApplyContext<'_>, sequence: u64, change: StoredChange) {
-        let bytes = change.bytes.len();
-        self.record.changes += 1;
-        self.record.bytes += bytes as u64;
-        if self.newest.bytes >= CHANGE_ROW_BYTES {
-            self.write_changes(work);
-        }
-        if self.newest.changes.is_empty() {
-            self.newest.first = sequence;
-        }
-        self.newest.bytes += bytes;
-        self.newest.changes.push(change);
-    }
-
-    /// Writes a row of the newest changes.
-    fn write_changes(&mut self, work: &mut ApplyContext<'_>) {
-        let NewestChanges { first, changes, .. } = std::mem::take(&mut self.newest);
-        if let Some(row) = ChangeRow::of(changes) {
-            // Every event of a document has a unique sequence, so the key is unused.
-            let key = keys::document_change(&self.row, first);
-            work.rows.put_fresh(Space::DocumentChange, key, codec::encode(&row));
-        }
     }
 
     /// Assigns the next event its document sequence.
@@ -322,6 +251,16 @@ impl<'d> OpenDocument<'d> {
         })
     }
 
+    /// Whether all these changes are in the index.
+    pub(super) fn has_changes(&self, work: &ApplyContext<'_>, hashes: &[Hash32]) -> Decided<bool> {
+        for hash in hashes {
+            if !self.has_change(work, hash)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     fn has_change(&self, work: &ApplyContext<'_>, hash: &Hash32) -> Decided<bool> {
         // Every head is in the index, and a dependency is nearly always a head.
         if self.record.heads.binary_search(hash).is_ok() {
@@ -337,33 +276,39 @@ impl<'d> OpenDocument<'d> {
         Ok(())
     }
 
+    /// Indexes a change that the newest event stores.
+    ///
+    /// If the document has a floor, the row of a known change moves to this event, so that a
+    /// [`crate::command::ForgetChanges`] that is already in flight skips it. Its arrival stays.
+    fn index_stored_change(&self, work: &mut ApplyContext<'_>, hash: &Hash32) -> Decided<()> {
+        if self.record.floor.is_none() {
+            return self.index_change(work, hash);
+        }
+        let key = keys::change_index(&self.row, hash);
+        let Some(known) = work.rows.get(Space::ChangeIndex, &key)? else {
+            work.rows.put_fresh(Space::ChangeIndex, key, self.index_value());
+            return Ok(());
+        };
+        let arrival = known.get(size_of::<u64>()..).unwrap_or_default();
+        let value = [&self.record.document_sequence.to_be_bytes()[..], arrival].concat();
+        Ok(work.rows.put(Space::ChangeIndex, key, value)?)
+    }
+
+    /// Returns whether a snapshot event is new.
+    ///
+    /// A document with a floor gets no row, because nothing would ever delete it. The observer gives its
+    /// snapshots unique IDs, and never repeats a proposal whose outcome is unknown (ADR 0003).
+    fn index_snapshot(&self, work: &mut ApplyContext<'_>, event_id: &Hash32) -> Decided<bool> {
+        if self.record.floor.is_none() {
+            return self.index_event(work, event_id);
+        }
+        Ok(!work.rows.has(Space::EventIndex, &keys::event_index(self.org, self.app, event_id))?)
+    }
+
     /// Returns whether the event is new.
     fn index_event(&self, work: &mut ApplyContext<'_>, event_id: &Hash32) -> Decided<bool> {
         let key = keys::event_index(self.org, self.app, event_id);
         Ok(work.rows.put_new(Space::EventIndex, key, Vec::new())?)
-    }
-
-    fn drop_bytes(&mut self, work: &mut ApplyContext<'_>) -> Decided<()> {
-        self.newest = NewestChanges::default();
-        let range = keys::document_range(self.org, self.app, self.key);
-        work.rows.delete_range(Space::DocumentBase, &range, &|_| true)?;
-        work.rows.delete_range(Space::DocumentChange, &range, &|_| true)?;
-        self.record.changes = 0;
-        self.record.bytes = 0;
-        self.record.base_parts = 0;
-        Ok(())
-    }
-
-    /// Writes a base. The document must not already have one.
-    fn write_base(&mut self, work: &mut ApplyContext<'_>, saved: &[u8]) -> Decided<()> {
-        self.record.base_parts = 0;
-        for part in saved.chunks(BASE_PART_BYTES) {
-            let key = keys::document_base(self.org, self.app, self.key, self.record.base_parts);
-            work.rows.put(Space::DocumentBase, key, part.to_vec())?;
-            self.record.base_parts += 1;
-        }
-        self.record.bytes += saved.len() as u64;
-        Ok(())
     }
 }
 
