@@ -74,6 +74,10 @@ const OPEN_FILES_MAX: u16 = 512;
 /// overlapping files, which is nearly all of them when writes are scattered. Each uncompacted file adds
 /// one filter check to a read.
 pub(super) const NEW_FILES_MERGED: i32 = 8;
+/// Share of deletions at which an SST file of documents is compacted right away. Otherwise, the space of a
+/// trimmed history would stay in use until later writes push the deletions down to its level. Steady
+/// trimming deletes at most half of the keys that are written, and is left to the regular compactions.
+const DELETIONS_COMPACTED_RATIO: f64 = 0.6;
 /// Bloom filter bits per key, for a 1% false positive rate.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
 /// Fraction of a state family's memtable used for a bloom filter. Most lookups are for keys that are stored
@@ -228,6 +232,10 @@ impl ColumnOptions {
             options.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
             tables.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
             tables.set_partition_filters(true);
+        }
+        if column.starts_with(Family::Documents.name()) {
+            // A window of 0 leaves only the ratio as a trigger.
+            options.add_compact_on_deletion_collector_factory(0, 0, DELETIONS_COMPACTED_RATIO);
         }
         options.set_block_based_table_factory(&tables);
         // The simulation copies the files of a running database, and the result must be reproducible.

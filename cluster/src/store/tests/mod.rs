@@ -10,6 +10,7 @@ mod flusher;
 pub(crate) mod inspect;
 mod persist;
 mod reading;
+mod reclaim;
 mod replay;
 mod snapshot;
 mod steps;
