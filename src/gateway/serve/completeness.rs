@@ -65,13 +65,18 @@ pub(super) async fn watch(service: Service, registry: Registry, notices: Notices
 }
 
 /// A gauge whose set of series is replaced as a whole.
-struct Series<const LABELS: usize> {
+pub(super) struct Series<const LABELS: usize> {
     gauge: IntGaugeVec,
     current: BTreeSet<[String; LABELS]>,
 }
 
 impl<const LABELS: usize> Series<LABELS> {
-    fn register(registry: &Registry, name: &str, help: &str, labels: [&str; LABELS]) -> Self {
+    pub(super) fn register(
+        registry: &Registry,
+        name: &str,
+        help: &str,
+        labels: [&str; LABELS],
+    ) -> Self {
         let gauge = IntGaugeVec::new(Opts::new(name, help), &labels).expect("the names are valid");
         if let Err(error) = registry.register(Box::new(gauge.clone())) {
             tracing::error!(%error, name, "failed to register metric");
@@ -80,7 +85,7 @@ impl<const LABELS: usize> Series<LABELS> {
     }
 
     /// Sets the new series before removing stale ones, so that no scrape finds the gauge empty.
-    fn replace(&mut self, series: impl Iterator<Item = ([String; LABELS], u64)>) {
+    pub(super) fn replace(&mut self, series: impl Iterator<Item = ([String; LABELS], u64)>) {
         let mut stale = std::mem::take(&mut self.current);
         for (labels, value) in series {
             self.gauge.with_label_values(&labels).set(value.cast_signed());

@@ -47,6 +47,7 @@ use tokio_util::sync::CancellationToken;
 use formation::Admission;
 use journal::leader::LeaderJournal;
 use journal::proposer::Proposer;
+use journal::retention;
 use organization::Organization;
 use peat_gateway_leader::LeaderWork;
 
@@ -66,16 +67,27 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay before retrying a failed read of the active formations.
 const REREAD_DELAY: Duration = Duration::from_millis(500);
 
-/// Observes every active formation until `work.shutdown` is canceled and all connections have closed.
+/// Observes every active formation, and applies history retention, until `work.shutdown` is canceled and all
+/// connections have closed.
 ///
 /// A formation that fails to open (its genesis can't be decrypted, or no UDP port is free) is retried without
 /// blocking the others. Formations that exceed the open file limit are held back. Returns within two seconds
 /// after shutdown.
 pub async fn run(work: LeaderWork, observer: Observer) {
+    let journal = LeaderJournal { work: work.clone() };
+    let retention = retention::run(journal, observer.metrics.clone(), work.handle.changes());
+    tokio::select! {
+        () = observe(&work, &observer) => {}
+        // Retention never returns. Dropping it is safe, because each of its commands is atomic.
+        Some(()) = work.shutdown.run_until_cancelled(retention) => {}
+    }
+}
+
+async fn observe(work: &LeaderWork, observer: &Observer) {
     let mut changes = work.handle.changes();
     let mut organizations: BTreeMap<OrgId, Observed> = BTreeMap::new();
     let mut tasks = JoinSet::new();
-    let mut admission = Admission::new(&observer);
+    let mut admission = Admission::new(observer);
     let mut seen = None;
     loop {
         let newest = changes.borrow_and_update().formations;
@@ -84,7 +96,7 @@ pub async fn run(work: LeaderWork, observer: Observer) {
             match query::active_formations(&work.handle.local_view()) {
                 Ok(formations) => {
                     let formations = admission.admit(formations);
-                    reconcile(&mut organizations, &mut tasks, formations, &work, &observer);
+                    reconcile(&mut organizations, &mut tasks, formations, work, observer);
                     seen = Some(newest);
                 }
                 Err(error) => {

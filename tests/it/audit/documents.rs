@@ -150,6 +150,11 @@ fn samples() -> Result<[(&'static str, AutoCommit); 3], automerge::AutomergeErro
     }
     for step in 0..MANY_CHANGES {
         long.put(ROOT, "step", step)?;
+        // A long text keeps the document in Automerge, so that it gets a compaction instead of a checkpoint.
+        if step == 10 {
+            let text = long.put_object(ROOT, "text", ObjType::Text)?;
+            long.splice_text(&text, 0, 0, &"x".repeat(12_000))?;
+        }
         long.commit();
     }
     Ok([("orders:1", order), ("orders:2", wrapped), ("ordersx:1", long)])

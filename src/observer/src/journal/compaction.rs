@@ -1,30 +1,43 @@
-//! Compacts a document's changes into one saved form. Runs in the background, one document at a time.
+//! Keeps documents quick to load. Runs in the background, one document at a time.
+//!
+//! A document whose state is materialized gets a checkpoint, and keeps its changes as rows (ADR 0050). Any other
+//! document's changes are compacted into one saved form. Both wait until the new changes are large in proportion
+//! to what has to be rewritten, so the amortized cost per change is constant.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 
-use peat_gateway_state::command::{CompactDocument, STAGED_BYTES_MAX, SavedForm};
-use peat_gateway_state::ids::{AppId, DocumentKey};
-use peat_gateway_state::{Command, Outcome};
+use automerge::Automerge;
+use peat_gateway_materialized::{self as materialized, LONG_HISTORY_CHANGES, SavedDocument, State};
+use peat_gateway_state::command::{CHECKPOINTS_FROM, CheckpointDocument, CompactDocument};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
+use peat_gateway_state::query::{self, DocumentContent};
+use peat_gateway_state::record::Document;
+use peat_gateway_state::{Command, Reader};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::Journal;
-use super::pipeline::ITEM_BYTES_MAX;
+use super::maintenance::{MaintenanceError, Target, propose, read, saved_form};
 use super::proposer::Proposer;
-use crate::document::replica::materialize;
 
-/// A document with more changes after its base is compacted.
-const CHANGES_MAX: usize = 256;
-/// A document with more bytes of changes after its base is compacted.
+/// A document is checked once it has more new changes than this.
+const CHANGES_MAX: usize = LONG_HISTORY_CHANGES;
+/// A document is checked once it has more bytes of new changes than this.
 const CHANGE_BYTES_MAX: usize = 1 << 20;
+/// A compaction waits until the old saved form is at most this many times the size of the new changes.
+const REWRITE_RATIO_MAX: usize = 4;
+/// A lower bound on the size of a change chunk, for estimating a count without decoding.
+const CHANGE_BYTES_MIN: usize = 64;
 /// Maximum number of documents queued for compaction. At the limit, a document is skipped until it grows
-/// again.
+/// again or the retention task finds it.
 pub(crate) const QUEUE_MAX: usize = 64;
-/// Maximum number of documents per formation whose growth is tracked. At the limit, all counts are reset.
+/// Maximum number of documents whose growth or last check is tracked. At the limit, all are reset.
 const COUNTED_MAX: usize = 10_000;
 
 /// Tracks document growth, so that only likely candidates for compaction are loaded.
+///
+/// The counts start over with each leader. The retention task finds the documents that they miss.
 #[derive(Default)]
 pub(crate) struct Growth {
     /// Events and bytes by the hash of the key, to save memory. A collision only causes an early check.
@@ -50,68 +63,237 @@ impl Growth {
     }
 }
 
-/// Compacts queued documents that are due, until the queue closes or `shutdown` is canceled.
+/// Compacts or checkpoints queued documents that are due, until the queue closes or `shutdown` is canceled.
 pub(crate) async fn run<J: Journal>(
     proposer: Proposer<J>,
     mut queue: mpsc::Receiver<(AppId, DocumentKey)>,
     shutdown: CancellationToken,
 ) {
+    let mut compactor = Compactor::default();
     while let Some(Some((app, document))) = shutdown.run_until_cancelled(queue.recv()).await {
-        let compacted = shutdown.run_until_cancelled(compact(&proposer, &app, &document)).await;
-        if let Some(Err(reason)) = compacted {
-            // Nothing is lost: the document stays uncompacted, and is due again after further growth.
-            tracing::warn!(org = %proposer.org, %app, %document, reason, "failed to compact document");
+        let target = Target { org: proposer.org.clone(), app, document };
+        let checked = shutdown.run_until_cancelled(compactor.check(&proposer, &target)).await;
+        if let Some(Err(error)) = checked {
+            // Nothing is lost: the document stays as it is, and is due again after further growth.
+            error.log(&target, "compact document");
         }
     }
 }
 
-/// Compacts one document if it is due.
-async fn compact<J: Journal>(
+/// Decides which documents are due.
+#[derive(Default)]
+pub(super) struct Compactor {
+    /// Documents that were found to stay in Automerge, with the base that they had. Loading such a document is
+    /// expensive, so its length alone doesn't cause another check.
+    not_materialized: HashMap<Target, u64>,
+}
+
+/// The result of checking a document.
+enum Rewrite {
+    NotDue,
+    /// The document was loaded, stays in Automerge, and isn't due for a compaction.
+    NotMaterialized {
+        base_sequence: u64,
+    },
+    Compaction {
+        through: u64,
+        saved: Vec<u8>,
+    },
+    Checkpoint(Checkpoint),
+}
+
+struct Checkpoint {
+    through: u64,
+    heads: Vec<Hash32>,
+    saved: Vec<u8>,
+}
+
+impl Compactor {
+    /// Compacts or checkpoints one document if it is due.
+    pub(super) async fn check<J: Journal>(
+        &mut self,
+        proposer: &Proposer<J>,
+        target: &Target,
+    ) -> Result<(), MaintenanceError> {
+        let can_checkpoint = proposer.journal.version() >= CHECKPOINTS_FROM;
+        let checked_base = self.not_materialized.get(target).copied();
+        let rewrite = read(proposer, target, move |view, target| {
+            prepare(view, target, can_checkpoint, checked_base)
+        });
+        let base_sequence = match rewrite.await? {
+            Rewrite::NotDue => return Ok(()),
+            Rewrite::Checkpoint(checkpoint) => return store(proposer, target, checkpoint).await,
+            Rewrite::NotMaterialized { base_sequence } => base_sequence,
+            Rewrite::Compaction { through, saved } => {
+                let command = CompactDocument {
+                    fence: proposer.journal.fence(),
+                    org_id: target.org.clone(),
+                    app_id: target.app.clone(),
+                    document: target.document.clone(),
+                    through,
+                    saved: saved_form(proposer, target, saved).await?,
+                };
+                propose(proposer, Command::CompactDocument(command)).await?;
+                through
+            }
+        };
+        if self.not_materialized.len() >= COUNTED_MAX {
+            self.not_materialized.clear();
+        }
+        if can_checkpoint {
+            self.not_materialized.insert(target.clone(), base_sequence);
+        }
+        Ok(())
+    }
+}
+
+/// Whether a document that loads from a checkpoint is due for a new one; `None` for other documents, whose
+/// bytes have to be read to decide.
+pub(super) fn is_checkpoint_due(record: &Document) -> Option<bool> {
+    match record.checkpoint {
+        Some(old) => {
+            let is_long =
+                old.later_changes > CHANGES_MAX as u64 || old.later_bytes > CHANGE_BYTES_MAX as u64;
+            Some(is_long && old.later_bytes >= old.bytes)
+        }
+        // Happens at most once per trim, which has the same cost.
+        None => record.is_trimmed().then_some(record.changes > CHANGES_MAX as u64),
+    }
+}
+
+/// Checkpoints a document at its newest event, whether or not it is due or its state is compact.
+pub(super) async fn checkpoint<J: Journal>(
+    proposer: &Proposer<J>,
+    target: &Target,
+) -> Result<(), MaintenanceError> {
+    let checkpoint = read(proposer, target, |view, target| {
+        let content = target.state(view)?;
+        checkpoint_of(&content.document, &materialize(&content)?)
+    });
+    store(proposer, target, checkpoint.await?).await
+}
+
+/// Checkpoints a document at its newest event, unless that has been done.
+#[cfg(test)]
+pub(crate) async fn checkpoint_now<J: Journal>(
     proposer: &Proposer<J>,
     app: &AppId,
     document: &DocumentKey,
 ) -> Result<(), String> {
-    let (journal, org) = (proposer.journal.clone(), proposer.org.clone());
-    let (app_id, key) = (app.clone(), document.clone());
-    let saved = tokio::task::spawn_blocking(move || -> Result<_, String> {
-        let stored = journal
-            .stored_document(&org, &app_id, &key)
-            .map_err(|error| error.to_string())?
-            .filter(|stored| {
-                let bytes: usize = stored.changes.iter().map(Vec::len).sum();
-                stored.changes.len() > CHANGES_MAX || bytes > CHANGE_BYTES_MAX
-            });
-        let Some(stored) = stored else { return Ok(None) };
-        let saved = materialize(&stored).map_err(|error| error.to_string())?.save();
-        Ok(Some((stored.document_sequence, saved)))
-    })
-    .await
-    .map_err(|error| error.to_string())??;
-    let Some((through, saved)) = saved else { return Ok(()) };
-    if saved.len() > STAGED_BYTES_MAX {
-        return Err(format!(
-            "the compacted document has {} bytes, over the limit of {STAGED_BYTES_MAX}; keeping its changes",
-            saved.len()
+    let target = Target { org: proposer.org.clone(), app: app.clone(), document: document.clone() };
+    let record = target.record(&*proposer.journal.view()).map_err(|error| error.to_string())?;
+    if record.checkpoint.is_some_and(|old| old.through == record.document_sequence) {
+        return Ok(());
+    }
+    checkpoint(proposer, &target).await.map_err(|error| error.to_string())
+}
+
+fn prepare(
+    view: &dyn Reader,
+    target: &Target,
+    can_checkpoint: bool,
+    checked_base: Option<u64>,
+) -> Result<Rewrite, MaintenanceError> {
+    let record = query::document(view, &target.org, &target.app, &target.document)?;
+    let Some(record) = record.filter(|record| !record.deleted) else {
+        return Ok(Rewrite::NotDue);
+    };
+    if let Some(is_due) = is_checkpoint_due(&record) {
+        if !is_due {
+            return Ok(Rewrite::NotDue);
+        }
+        let state = materialize(&target.state(view)?)?;
+        return checkpoint_of(&record, &state).map(Rewrite::Checkpoint);
+    }
+    let content = target.state(view)?;
+    let new_bytes: usize = rows(&content).map(<[u8]>::len).sum();
+    let is_due = (content.changes.len() > CHANGES_MAX || new_bytes > CHANGE_BYTES_MAX)
+        && content.base.len() <= new_bytes.saturating_mul(REWRITE_RATIO_MAX);
+    let may_materialize = can_checkpoint
+        && checked_base != Some(record.base_sequence)
+        && may_be_long(&content, new_bytes);
+    if !is_due && !may_materialize {
+        return Ok(Rewrite::NotDue);
+    }
+    let mut loaded = None;
+    if can_checkpoint {
+        match State::load(&content.base, rows(&content))? {
+            State::Automerge(document) => loaded = Some(*document),
+            State::Materialized(state) => match checkpoint_of(&record, &state) {
+                Ok(checkpoint) => return Ok(Rewrite::Checkpoint(checkpoint)),
+                // A saved form keeps changes that lack a dependency, and a checkpoint can't.
+                Err(error) => error.log(target, "checkpoint document"),
+            },
+        }
+    }
+    if !is_due {
+        return Ok(Rewrite::NotMaterialized { base_sequence: record.base_sequence });
+    }
+    let saved = loaded.map_or_else(|| load_automerge(&content), Ok)?.save();
+    Ok(Rewrite::Compaction { through: record.document_sequence, saved })
+}
+
+/// Whether the history may be long enough to be materialized. An event can store many changes.
+fn may_be_long(content: &DocumentContent, new_bytes: usize) -> bool {
+    let in_base = SavedDocument::read(&content.base)
+        .map_or(content.base.len() / CHANGE_BYTES_MIN, |saved| saved.change_count());
+    in_base + content.changes.len().max(new_bytes / CHANGE_BYTES_MIN) > LONG_HISTORY_CHANGES
+}
+
+fn rows(content: &DocumentContent) -> impl Iterator<Item = &[u8]> {
+    content.changes.iter().map(|change| &change.bytes[..])
+}
+
+fn materialize(content: &DocumentContent) -> Result<materialized::Document, MaintenanceError> {
+    Ok(materialized::Document::load(&content.base, rows(content))?)
+}
+
+fn load_automerge(content: &DocumentContent) -> Result<Automerge, MaintenanceError> {
+    let mut document = match content.base.is_empty() {
+        true => Automerge::new(),
+        false => Automerge::load(&content.base).map_err(MaintenanceError::failed)?,
+    };
+    let mut changes = Vec::new();
+    for row in rows(content) {
+        changes.append(&mut materialized::changes_of(row)?);
+    }
+    document.apply_changes(changes).map_err(MaintenanceError::failed)?;
+    Ok(document)
+}
+
+/// Encodes a document's newest state. Fails if that would lose a change, because every later checkpoint
+/// builds on this one.
+fn checkpoint_of(
+    record: &Document,
+    state: &materialized::Document,
+) -> Result<Checkpoint, MaintenanceError> {
+    let heads = heads_of(state);
+    if heads != record.heads {
+        return Err(MaintenanceError::failed(
+            "the stored changes don't produce the recorded heads",
         ));
     }
-    let saved = if saved.len() <= ITEM_BYTES_MAX {
-        SavedForm::Inline(saved)
-    } else {
-        let staged =
-            proposer.stage(app, document, &saved).await.map_err(|error| error.to_string())?;
-        let (id, parts) = staged.map_err(|rejection| rejection.detail)?;
-        SavedForm::Staged { id, parts }
-    };
-    let command = Command::CompactDocument(CompactDocument {
+    Ok(Checkpoint { through: record.document_sequence, heads, saved: state.to_checkpoint() })
+}
+
+/// Returns the hashes of a state's heads, sorted.
+pub(super) fn heads_of(state: &materialized::Document) -> Vec<Hash32> {
+    state.heads().iter().map(|head| Hash32(head.hash.0)).collect()
+}
+
+async fn store<J: Journal>(
+    proposer: &Proposer<J>,
+    target: &Target,
+    Checkpoint { through, heads, saved }: Checkpoint,
+) -> Result<(), MaintenanceError> {
+    let command = CheckpointDocument {
         fence: proposer.journal.fence(),
-        org_id: proposer.org.clone(),
-        app_id: app.clone(),
-        document: document.clone(),
+        org_id: target.org.clone(),
+        app_id: target.app.clone(),
+        document: target.document.clone(),
         through,
-        saved,
-    });
-    match proposer.propose(&command).await.map_err(|error| error.to_string())? {
-        Outcome::Refused(rejection) => Err(rejection.detail),
-        _ => Ok(()),
-    }
+        heads,
+        saved: saved_form(proposer, target, saved).await?,
+    };
+    propose(proposer, Command::CheckpointDocument(command)).await
 }

@@ -5,17 +5,11 @@ use std::time::Instant;
 use automerge::sync::{State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, ROOT};
-use peat_gateway_state::ids::OrgId;
-use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 
 use super::fake_journal::Mode;
 use super::harness::{Harness, LINK, WAIT_TIMEOUT, app, device, key, written};
-use crate::document::replica::materialize;
 use crate::document_message::DocumentMessage;
-use crate::journal::Journal;
-use crate::journal::compaction;
 use crate::journal::pipeline::{ITEM_EVENTS_MAX, Notice, QUEUE_ITEMS_MAX};
 
 #[tokio::test]
@@ -198,29 +192,4 @@ async fn formation_that_reads_no_notices_does_not_stall_the_pipeline() {
         }
     };
     timeout(WAIT_TIMEOUT, submitting).await.expect("the pipeline keeps taking items");
-}
-
-#[tokio::test]
-async fn a_long_history_is_compacted_to_the_same_document() {
-    let mut harness = Harness::new();
-    let document = written(600);
-    harness.push("docs:a", &document);
-    harness.submit().await;
-    while !harness.observation.take_replies().iter().any(|reply| reply.document == key("docs:a")) {
-        harness.settled().await;
-    }
-    let (due, queue) = mpsc::channel(4);
-    due.send((app(), key("docs:a"))).await.unwrap();
-    due.send((app(), key("docs:a"))).await.unwrap();
-    drop(due);
-    compaction::run(harness.proposer.clone(), queue, CancellationToken::new()).await;
-    assert_eq!(
-        harness.journal.stored.lock().unwrap().compactions,
-        1,
-        "the second time it isn't due"
-    );
-    let org = OrgId::from_trusted("acme");
-    let stored = harness.journal.stored_document(&org, &app(), &key("docs:a")).unwrap().unwrap();
-    assert!(stored.changes.is_empty());
-    assert_eq!(materialize(&stored).unwrap().get_heads(), document.get_heads());
 }

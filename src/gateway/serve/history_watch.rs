@@ -1,0 +1,61 @@
+//! Publishes history usage in every node's metrics and `/health`. `/health` is public, so it names no organization.
+
+use std::time::Duration;
+
+use peat_gateway_cluster::Handle;
+use peat_gateway_control::notices::Notices;
+use peat_gateway_state::query;
+use prometheus::Registry;
+
+use super::completeness::Series;
+
+/// Interval between checks for new measurements.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Keeps the metrics and the notice up to date for as long as it is polled.
+pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) {
+    let mut bytes = Series::register(
+        &registry,
+        "peat_history_bytes",
+        "Size of an organization's documents, their history and their indexes, before compression.",
+        ["org"],
+    );
+    let mut over_limit = Series::register(
+        &registry,
+        "peat_history_over_limit",
+        "1 while an organization exceeds its history size limit and no more history can be trimmed.",
+        ["org"],
+    );
+    let mut seen = None;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let applied = handle.changes().borrow().applied;
+        if seen == Some(applied) {
+            continue;
+        }
+        let handle = handle.clone();
+        match tokio::task::spawn_blocking(move || query::history_usages(&handle.local_view())).await
+        {
+            Ok(Ok(all)) => {
+                seen = Some(applied);
+                bytes.replace(all.iter().map(|(org, usage)| ([org.to_string()], usage.bytes)));
+                let flags =
+                    all.iter().map(|(org, usage)| ([org.to_string()], usage.over_limit.into()));
+                over_limit.replace(flags);
+                let count = all.iter().filter(|(_, usage)| usage.over_limit).count();
+                notices.set("history", (count > 0).then(|| problem(count)));
+            }
+            Ok(Err(error)) => tracing::debug!(%error, "failed to read history usage; retrying"),
+            Err(error) => tracing::debug!(%error, "failed to read history usage; retrying"),
+        }
+    }
+}
+
+fn problem(count: usize) -> String {
+    let subject =
+        if count == 1 { "organization exceeds its" } else { "organizations exceed their" };
+    format!(
+        "{count} {subject} history size limit, and no more history can be trimmed; writes are still accepted; \
+         raise the limit, or delete unused formations (the metric `peat_history_over_limit` names the organization)"
+    )
+}
