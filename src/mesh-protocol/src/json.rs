@@ -34,7 +34,7 @@ pub fn document<D: ReadDoc>(document: &D) -> Value {
 /// The key under which peat-protocol's document API stores a document, as the bytes of a JSON text.
 pub const WRAPPING_KEY: &str = "data";
 /// The keys that peat-protocol's document API adds when it marks a document as deleted.
-const DELETION_KEYS: &[&str] = &["_deleted", "_deleted_at", "_deleted_reason"];
+pub const DELETION_KEYS: &[&str] = &["_deleted", "_deleted_at", "_deleted_reason"];
 
 /// Returns a document's content like [`document`], but unwraps the JSON that peat-protocol's
 /// document API stores.

@@ -1,0 +1,118 @@
+//! Splits stored bytes into Automerge chunks, and decodes their changes.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use automerge::{Automerge, Bundle, Change, ChangeHash};
+
+use crate::encoding::{array, field};
+use crate::error::DecodeError;
+use crate::saved::{DOCUMENT_CHUNK, MAGIC, SavedDocument};
+
+const BUNDLE_CHUNK: u8 = 3;
+
+/// One chunk, including its header.
+pub(crate) struct Chunk<'a> {
+    pub(crate) bytes: &'a [u8],
+    checksum: [u8; 4],
+    kind: u8,
+}
+
+impl<'a> Chunk<'a> {
+    /// Splits the first chunk off `rest`.
+    pub(crate) fn take(rest: &mut &'a [u8]) -> Result<Self, DecodeError> {
+        let start = *rest;
+        if array(rest)? != MAGIC {
+            return Err(DecodeError::Malformed("the bytes aren't an Automerge chunk"));
+        }
+        let (checksum, [kind], _) = (array(rest)?, array(rest)?, field(rest)?);
+        Ok(Self { bytes: &start[..start.len() - rest.len()], checksum, kind })
+    }
+
+    pub(crate) fn is_document(&self) -> bool {
+        self.kind == DOCUMENT_CHUNK
+    }
+
+    fn changes(&self) -> Result<Vec<Change>, DecodeError> {
+        match self.kind {
+            DOCUMENT_CHUNK => match SavedDocument::read(self.bytes).and_then(|all| all.changes()) {
+                Err(DecodeError::Unsupported(_)) => Ok(load(self.bytes)?.get_changes(&[])),
+                changes => changes,
+            },
+            BUNDLE_CHUNK => guarded("a bundle of changes is invalid", || {
+                Bundle::try_from(self.bytes).ok()?.to_changes().ok()
+            }),
+            _ => guarded("a change is invalid", || {
+                let change = Change::try_from(self.bytes).ok()?;
+                change.hash().0.starts_with(&self.checksum).then(|| vec![change])
+            }),
+        }
+    }
+}
+
+/// Returns the changes of a stored base or change row, each once and after those of its dependencies that are
+/// among them. The bytes are any number of Automerge chunks, such as a saved document or changes.
+///
+/// Change chunks are decoded without a limit, so don't pass bytes from a device that haven't been measured.
+///
+/// # Errors
+/// The bytes are corrupt, too large or a checkpoint.
+pub fn changes_of(stored: &[u8]) -> Result<Vec<Change>, DecodeError> {
+    let changes = decode([stored])?;
+    let listed: HashSet<ChangeHash> = changes.iter().map(Change::hash).collect();
+    Ok(applicable(changes, |hash| !listed.contains(hash)))
+}
+
+/// Returns the changes of some rows as they are stored.
+pub(crate) fn decode<'a>(
+    rows: impl IntoIterator<Item = &'a [u8]>,
+) -> Result<Vec<Change>, DecodeError> {
+    let mut changes = Vec::new();
+    for mut rest in rows {
+        while !rest.is_empty() {
+            changes.append(&mut Chunk::take(&mut rest)?.changes()?);
+        }
+    }
+    Ok(changes)
+}
+
+/// Returns the changes that Automerge would add to a document, in causal order: those that aren't held, that
+/// aren't repeated, and whose dependencies are held or returned. Keeps an order that is already causal.
+pub(crate) fn applicable(
+    changes: Vec<Change>,
+    is_held: impl Fn(&ChangeHash) -> bool,
+) -> Vec<Change> {
+    let mut seen = HashSet::new();
+    let new = changes.into_iter().filter(|one| !is_held(&one.hash()) && seen.insert(one.hash()));
+    // Each change with the number of dependencies that it waits for.
+    let mut waiting: Vec<(Option<Change>, usize)> = Vec::new();
+    let (mut dependents, mut ready) = (HashMap::<ChangeHash, Vec<usize>>::new(), BTreeSet::new());
+    for (at, change) in new.enumerate() {
+        let missing = change.deps().iter().filter(|dep| !is_held(dep));
+        let missing = missing.map(|dep| dependents.entry(*dep).or_default().push(at)).count();
+        ready.extend((missing == 0).then_some(at));
+        waiting.push((Some(change), missing));
+    }
+    let mut ordered = Vec::with_capacity(waiting.len());
+    while let Some(change) = ready.pop_first().and_then(|at| waiting[at].0.take()) {
+        for at in dependents.remove(&change.hash()).unwrap_or_default() {
+            waiting[at].1 -= 1;
+            ready.extend((waiting[at].1 == 0).then_some(at));
+        }
+        ordered.push(change);
+    }
+    ordered
+}
+
+/// Loads chunks with Automerge, which is quadratic if each change has its own actor.
+pub(crate) fn load(saved: &[u8]) -> Result<Automerge, DecodeError> {
+    guarded("Automerge rejects the saved document", || Automerge::load(saved).ok())
+}
+
+/// Calls Automerge, which panics on some malformed input.
+pub(crate) fn guarded<T>(
+    failure: &'static str,
+    call: impl FnOnce() -> Option<T>,
+) -> Result<T, DecodeError> {
+    catch_unwind(AssertUnwindSafe(call)).ok().flatten().ok_or(DecodeError::Malformed(failure))
+}
