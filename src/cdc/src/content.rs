@@ -10,8 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use automerge::Automerge;
-use peat_gateway_mesh::json;
+use peat_gateway_materialized::State;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::query::{self, DocumentContent, JournaledEvent};
 use peat_gateway_state::record::{Document, EventKind, JournalEvent, Provenance, Sink, event_id};
@@ -75,10 +74,10 @@ pub(crate) fn document(
     app: &AppId,
     key: &DocumentKey,
 ) -> Result<Option<JournaledEvent>, ReadError> {
-    let Some(stored) = query::document_content(view, org, app, key)? else { return Ok(None) };
+    let Some(stored) = query::document_state(view, org, app, key)? else { return Ok(None) };
     let head = &stored.document;
-    let loaded = (!head.deleted).then(|| load(&stored)).transpose()?;
-    let patches = loaded.as_ref().map_or_else(|| "[]".to_owned(), json::content_text);
+    let loaded = (!head.deleted).then(|| state(&stored)).transpose()?;
+    let patches = loaded.as_ref().map_or_else(|| "[]".to_owned(), State::content_text);
     // Hash the document sequence too, because a deleted and restored document has the same heads as before.
     let heads = head.heads.iter().fold(Sha256::new(), |all, one| all.chain_update(one.0));
     let change_hash =
@@ -102,17 +101,16 @@ pub(crate) fn document(
         patches: patches.into_bytes(),
         // If the document's latest event predates cluster version 8, its encoding must not change.
         provenance: Some(provenance).filter(|known| *known != Provenance::default()),
-        wrapping: loaded.as_ref().and_then(unwrap::wrapping),
+        wrapping: loaded.as_ref().and_then(unwrap::wrapping_of),
         images: None,
     };
     Ok(Some(JournaledEvent { sequence: head.sequence.unwrap_or(0), event }))
 }
 
-/// Builds an Automerge document from the stored content.
-pub fn load(stored: &DocumentContent) -> Result<Automerge, ReadError> {
+/// Builds a document's current state from its base or checkpoint and the changes after that.
+pub fn state(stored: &DocumentContent) -> Result<State, ReadError> {
     let changes = stored.changes.iter().map(|change| change.bytes.as_slice());
-    let saved: Vec<&[u8]> = std::iter::once(stored.base.as_slice()).chain(changes).collect();
-    Automerge::load(&saved.concat()).map_err(|error| ReadError::Decode {
+    State::load(&stored.base, changes).map_err(|error| ReadError::Decode {
         space: Space::Document.name(),
         reason: error.to_string(),
     })

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 
 use automerge::Automerge;
+use peat_gateway_materialized::State;
 use peat_gateway_mesh::value_wrapper;
 use peat_gateway_state::query::JournaledEvent;
 use peat_gateway_state::record::{EventKind, Wrapping};
@@ -14,6 +15,11 @@ use super::versions;
 /// Returns the wrapping of an event that contains a whole document.
 pub fn wrapping(document: &Automerge) -> Option<Wrapping> {
     value_wrapper::text(document).map(|_| Wrapping::Wrapped)
+}
+
+/// Like [`wrapping`], for a document in either representation.
+pub fn wrapping_of(document: &State) -> Option<Wrapping> {
+    document.value_text().map(|_| Wrapping::Wrapped)
 }
 
 /// Returns an event in the form delivered to a sink with this [`unwrap_value`] setting.

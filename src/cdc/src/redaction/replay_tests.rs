@@ -146,6 +146,7 @@ fn replaying_redacted_patches_yields_the_redacted_document_and_reveals_nothing()
         };
         let mut devices = [1_u8, 2].map(|id| AutoCommit::new().with_actor(ActorId::from([id])));
         let mut gateway = Automerge::new();
+        let mut materialized = peat_gateway_materialized::Document::default();
         for round in 0..30 {
             devices.rotate_left(rng.usize(..2));
             let [device, other] = &mut devices;
@@ -163,18 +164,22 @@ fn replaying_redacted_patches_yields_the_redacted_document_and_reveals_nothing()
             gateway.apply_changes_log_patches([change.clone()], &mut log).unwrap();
             let plain = patches::of_change(&gateway, &change, &gateway.make_patches(&mut log));
             let after = json::document(&gateway);
-            let sent = redactor.patches(plain.as_bytes(), after.to_string().as_bytes());
+            let other = materialized.apply_with_patches(&change, usize::MAX).unwrap();
+            for plain in [plain, other] {
+                let sent = redactor.patches(plain.as_bytes(), after.to_string().as_bytes());
 
-            let shown = format!("{} {}", String::from_utf8_lossy(&sent), redacted(&after));
-            let context = format!("seed {seed}, round {round}: {before} {plain} became {shown}");
-            assert!(!shown.contains(SECRET), "{context}");
-            assert_eq!(
-                replay(before.clone(), plain.as_bytes()).as_ref(),
-                Some(&after),
-                "{context}"
-            );
-            assert_eq!(replay(redacted(&before), &sent), Some(redacted(&after)), "{context}");
-            all_patches.push_str(&plain);
+                let shown = format!("{} {}", String::from_utf8_lossy(&sent), redacted(&after));
+                let context =
+                    format!("seed {seed}, round {round}: {before} {plain} became {shown}");
+                assert!(!shown.contains(SECRET), "{context}");
+                assert_eq!(
+                    replay(before.clone(), plain.as_bytes()).as_ref(),
+                    Some(&after),
+                    "{context}"
+                );
+                assert_eq!(replay(redacted(&before), &sent), Some(redacted(&after)), "{context}");
+                all_patches.push_str(&plain);
+            }
         }
     }
     for expected in ["insert", "splice_text", "increment", "conflict", "mark", "length", SECRET] {

@@ -145,6 +145,7 @@ mod tests {
             let mut random = Rng::with_seed(seed);
             let mut devices = [1, 2].map(|id| AutoCommit::new().with_actor(ActorId::from([id])));
             let (mut gateway, mut replayed) = (Automerge::new(), b"{}".to_vec());
+            let mut materialized = peat_gateway_materialized::Document::default();
             for _ in 0..40 {
                 devices.swap(0, random.usize(..2));
                 let [device, other] = &mut devices;
@@ -157,7 +158,10 @@ mod tests {
                     gateway.apply_changes_log_patches([change.clone()], &mut log).unwrap();
                     let patches =
                         patches::of_change(&gateway, &change, &gateway.make_patches(&mut log));
+                    let other = materialized.apply_with_patches(&change, usize::MAX).unwrap();
+                    let expected = apply(&replayed, other.as_bytes());
                     replayed = apply(&replayed, patches.as_bytes()).unwrap();
+                    assert_eq!(expected.as_ref(), Some(&replayed), "seed {seed}: {other}");
                     assert_eq!(
                         String::from_utf8_lossy(&replayed),
                         json::content_text(&gateway),
