@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{
     DocumentChangesQuery, DocumentFilterQuery, DocumentForm, DocumentOrder, DocumentOrderQuery,
-    DocumentQuery, PageQuery,
+    DocumentQuery, ListQuery, PageQuery,
 };
 use peat_gateway_api_types::{DocumentChange, DocumentCounts, DocumentView, SummaryView};
 use peat_gateway_control::Error;
@@ -19,6 +19,7 @@ use super::paging::{Paging, cursor_after, next_page_url, page_limit};
 use super::query::invalid_parameter;
 use super::request::{Ids, ReadRequest};
 use super::response::{ApiResponse, HandlerResult};
+use super::selection::{ROWS_MAX, Selection as RowSelection};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -41,18 +42,27 @@ fn selection(filter: DocumentFilterQuery) -> Selection {
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents",
     tag = "documents",
-    params(DocumentFilterQuery, DocumentOrderQuery, PageQuery),
+    params(DocumentFilterQuery, DocumentOrderQuery, PageQuery, ListQuery),
     responses((status = 200, body = [SummaryView]))
 )]
 async fn list_documents(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    request: ReadRequest<(DocumentFilterQuery, DocumentOrderQuery, PageQuery)>,
+    request: ReadRequest<(DocumentFilterQuery, DocumentOrderQuery, PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<SummaryView>> {
-    let (filter, sort, page) = request.parameters;
+    let (filter, sort, page, mut list) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     let newest_first = sort.order == Some(DocumentOrder::Newest);
+    if newest_first && list.is_given() {
+        list.sort.get_or_insert_with(|| "-last_modified".to_owned());
+    }
+    if let Some(rows) = RowSelection::parse(list, cursor.as_deref(), limit)? {
+        let (documents, start) = (&api.service.documents, Position::ByKey(None));
+        let all =
+            documents.list(&request.call, (&org, &app), selection(filter), start, ROWS_MAX).await?;
+        return rows.respond(&uri, all, |summary| summary).await;
+    }
     let position = match newest_first {
         true => Position::NewestFirst(cursor.as_deref().map(time_and_key).transpose()?),
         false => Position::ByKey(cursor.map(DocumentKey::from_trusted)),
@@ -130,7 +140,7 @@ async fn get_document(
     ))
 }
 
-/// Lists a document's changes, newest first. A deleted document has none.
+/// Lists a document's retained changes, newest first. A deleted document has none.
 #[utoipa::path(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes",
@@ -149,12 +159,13 @@ async fn list_document_changes(
     let reply = api
         .service
         .documents
-        .list_changes(&request.call, (&org, &app), &key, before, limit)
+        .changes_page(&request.call, (&org, &app), &key, before, limit)
         .await?;
     let next = reply
         .value
+        .items
         .last()
-        .filter(|last| last.number > 1)
+        .filter(|_| reply.value.more)
         .map(|last| next_page_url(&uri, "before", last.number));
-    Ok(ApiResponse::of(reply, |changes| changes).with_next_page(next))
+    Ok(ApiResponse::of(reply, |page| page.items).with_next_page(next))
 }

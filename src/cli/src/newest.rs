@@ -36,6 +36,11 @@ impl<T> Pages<T> {
         }
     }
 
+    /// Returns the last item if it is the last of the whole list.
+    pub(super) fn end(&self) -> Option<&Value> {
+        items(self.0.last().filter(|page| page.next().is_none())?.json()).last()
+    }
+
     /// Returns the items.
     pub(super) fn into_rows(self) -> Vec<Value> {
         self.0.into_iter().flat_map(|page| items(page.json()).to_vec()).collect()

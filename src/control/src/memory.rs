@@ -34,7 +34,7 @@ const NODE: NodeId = NodeId(7);
 pub static SNAPSHOT_BYTES: [u8; 3_000_000] = [7; 3_000_000];
 
 #[derive(Clone, Default)]
-struct Rows(BTreeMap<(Space, Vec<u8>), Vec<u8>>);
+pub(crate) struct Rows(pub(crate) BTreeMap<(Space, Vec<u8>), Vec<u8>>);
 
 impl Reader for Rows {
     fn look(

@@ -22,8 +22,12 @@ pub struct DocumentView {
     pub deleted: bool,
     /// The document's stored size in bytes, including history.
     pub bytes: u64,
-    /// The number of changes in the document's whole history.
+    /// The number of changes in the document's whole history, including those that are no longer retained.
     pub changes: u64,
+    /// The number of the oldest change that can still be read. Absent unless the organization's history retention has
+    /// removed earlier changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history_from: Option<u64>,
     /// The document's content as JSON; null for a deleted document.
     #[schema(value_type = Object, nullable)]
     pub content: Box<RawValue>,

@@ -3,11 +3,14 @@
 pub(crate) mod fields;
 pub mod history;
 pub mod listing;
+#[cfg(test)]
+mod tests;
+mod timeline;
 pub mod versions;
 
-use automerge::{Automerge, ChangeHash, ReadDoc};
+use automerge::{ChangeHash, ReadDoc};
 pub use peat_gateway_api_types::DocumentView;
-use peat_gateway_mesh::{json, value_wrapper};
+use peat_gateway_materialized::State;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::record::{AuditAction, Document};
 use peat_gateway_state::{Reader, query};
@@ -17,7 +20,7 @@ use super::access::{Operation, Resource, authorize};
 use super::audit::accesses::AccessLog;
 use super::formation_ref::FormationRef;
 use super::store::Store;
-use super::{Call, Error, Reply};
+use super::{Call, Error, Kind, Reply};
 
 /// The representation of a document's content.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,7 +50,9 @@ struct LoadedDocument<'r> {
     key: DocumentKey,
     record: Document,
     /// Empty if the document is deleted.
-    document: Automerge,
+    state: State,
+    /// The number of changes that retention has removed from the start of the history.
+    trimmed_changes: usize,
 }
 
 /// Reads documents and their history.
@@ -89,7 +94,7 @@ impl Documents {
         let (snapshot, access_log, call) =
             (self.store.read(call).await?, self.access_log.clone(), call.clone());
         let load = move |reader: &dyn Reader| {
-            let stored = query::document_content(reader, &scope.org, &scope.app, &key)?
+            let stored = query::document_state(reader, &scope.org, &scope.app, &key)?
                 .ok_or_else(|| Error::not_found("document", key.as_str()))?;
             access_log.record(
                 &call,
@@ -98,37 +103,54 @@ impl Documents {
                 AuditAction::ReadDocument,
                 target,
             )?;
-            let document = peat_gateway_cdc::content::load(&stored)?;
-            render(LoadedDocument { reader, scope, key, record: stored.document, document })
+            render(LoadedDocument::new(reader, scope, key, stored)?)
         };
         snapshot.read_long(load).await
     }
 }
 
-impl LoadedDocument<'_> {
-    fn view(mut self, options: &ReadOptions) -> Result<DocumentView, Error> {
-        let changes = self.document.stats().num_changes;
-        let versions = self.versions()?;
-        let mut heads = texts(&self.record.heads);
-        if !options.heads.is_empty() {
-            let unknown = |_| {
-                Error::not_found(
-                    "version of this document with the heads",
-                    &texts(&options.heads).join(","),
-                )
-            };
-            self.document = self.document.fork_at(&options.heads).map_err(unknown)?;
-            heads = texts(self.document.get_heads());
+impl<'r> LoadedDocument<'r> {
+    fn new(
+        reader: &'r dyn Reader,
+        scope: FormationRef,
+        key: DocumentKey,
+        stored: query::DocumentContent,
+    ) -> Result<Self, Error> {
+        let (state, record) = (peat_gateway_cdc::content::state(&stored)?, stored.document);
+        let mut trimmed_changes = 0;
+        if record.is_trimmed() {
+            let base = query::document_base(reader, &scope.org, &scope.app, &key)?;
+            trimmed_changes = timeline::changes_before(&base)?;
         }
+        Ok(Self { reader, scope, key, record, state, trimmed_changes })
+    }
+
+    fn view(&self, options: &ReadOptions) -> Result<DocumentView, Error> {
+        let versions = self.versions()?;
+        let (earlier, trace) = match &self.state {
+            _ if options.heads.is_empty() => (None, None),
+            State::Automerge(document) => {
+                let fork = document.fork_at(&options.heads);
+                let fork = fork.map_err(|_| self.unknown_version(&options.heads))?;
+                (Some(State::Automerge(Box::new(fork))), None)
+            }
+            State::Materialized(_) => {
+                let trace = self.trace(&options.heads, options.with_fields)?;
+                (Some(State::Materialized(trace.end()?)), Some(trace))
+            }
+        };
+        let heads =
+            earlier.as_ref().map_or_else(|| texts(&self.record.heads), |old| texts(old.heads()));
+        let version = earlier.as_ref().unwrap_or(&self.state);
         let Document { document_sequence, last_modified, deleted, bytes, .. } = self.record;
         let content = match options.form {
             _ if deleted => "null".to_owned(),
-            Form::Said => value_wrapper::content_text(&self.document),
-            Form::Stored => json::document(&self.document).to_string(),
+            Form::Said => version.unwrapped_text(),
+            Form::Stored => version.to_json().to_string(),
         };
         let content = RawValue::from_string(content).map_err(Error::internal)?;
-        let (fields, fields_cut) =
-            options.with_fields.then(|| fields::list(&self, options.form)).transpose()?.unzip();
+        let list = || fields::list(self, version, trace, options.form);
+        let (fields, fields_cut) = options.with_fields.then(list).transpose()?.unzip();
         let doc_id = self.key.to_string();
         Ok(DocumentView {
             doc_id,
@@ -137,13 +159,36 @@ impl LoadedDocument<'_> {
             last_modified,
             deleted,
             bytes,
-            changes,
+            changes: self.change_count() as u64,
+            history_from: (self.trimmed_changes > 0).then_some(self.trimmed_changes as u64 + 1),
             content,
             diverged: versions.is_some(),
             versions,
             fields,
             fields_cut,
         })
+    }
+
+    /// Returns the number of changes in the whole history, including trimmed ones.
+    fn change_count(&self) -> usize {
+        let count = match &self.state {
+            State::Automerge(document) => document.stats().num_changes,
+            State::Materialized(document) => document.change_count(),
+        };
+        usize::try_from(count).unwrap_or(usize::MAX)
+    }
+
+    fn unknown_version(&self, heads: &[ChangeHash]) -> Error {
+        if self.trimmed_changes == 0 {
+            let heads = texts(heads).join(",");
+            return Error::not_found("version of this document with the heads", &heads);
+        }
+        let detail = format!(
+            "there is no version of this document with these heads in the retained history: the organization's \
+             history retention has removed changes 1 to {}; use the `heads` of a change that is still listed",
+            self.trimmed_changes
+        );
+        Error::new(Kind::NotFound, "not_found", detail)
     }
 }
 

@@ -21,7 +21,7 @@ impl LoadedDocument<'_> {
             heads: texts(&self.record.heads),
             current: true,
             held_by: self.device_names(&divergence.holders)?,
-            content: Some(raw(value_wrapper::content_text(&self.document))?),
+            content: Some(raw(self.state.unwrapped_text())?),
         }];
         for alternative in &divergence.alternatives {
             versions.push(DocumentVersion {
