@@ -39,12 +39,21 @@ fn the_vectors_verify_however_they_were_saved() {
 fn a_changed_truncated_or_rewritten_export_fails_and_reports_where() {
     let (key, other_key) = (of_checkpoint("public_key"), "ab".repeat(32));
     let kept = support::root().join("tests/fixtures/audit/chain.jsonl");
+    let rename = |text: &str| text.replacen(r#""chain":"acme""#, r#""chain":"beta""#, 1);
+    let renamed_first = rename(CHAIN);
     for (export, options, expected) in [
         (CHAIN.replace("strict", "closed"), &[][..], "entry 3 was altered"),
         (CHAIN.replace("oidc", "saml"), &[], "entry 2 was altered"),
         (CHAIN.replace("delete_sink", "create_sink"), &[], "entry 2 was altered"),
         (lines(&[1, 2, 4, 5]), &[], "entry 4 follows entry 2"),
         (CHAIN.replace(r#""chain":"acme""#, r#""chain":"beta""#), &[], "invalid signature"),
+        (renamed_first.clone(), &[], "`chain` of one of them was altered"),
+        (renamed_first, &["--org", "acme"], "entry 2 follows an entry that names another chain"),
+        (
+            lines(&[1, 2]) + &rename(&lines(&[3])),
+            &[],
+            "entry 3 follows an entry that names another",
+        ),
         (REWRITTEN.to_owned(), &[], "the chain was rewritten"),
         (CHAIN.to_owned(), &["--key", &other_key], "is signed by the key"),
         (lines(&[1, 2, 3]), &["--key", &key], "no checkpoint signs"),

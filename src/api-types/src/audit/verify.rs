@@ -82,6 +82,9 @@ pub enum EntryFault {
     /// The entry's content was changed after its hash was computed.
     #[error("was altered: its hash doesn't match its content")]
     Altered,
+    /// The entry and its predecessor name different chains. No hash covers the name.
+    #[error("follows an entry that names another chain: the `chain` of one of them was altered")]
+    ChainRenamed,
     /// The checkpoint is malformed, or its signature doesn't verify.
     #[error("is a checkpoint with an invalid signature")]
     InvalidSignature,
@@ -156,7 +159,8 @@ impl Verifier {
     }
 
     /// Returns a report for each chain. With `needs_checkpoint`, a chain fails unless an external checkpoint covers it.
-    pub fn finish(self, needs_checkpoint: bool) -> Vec<Report> {
+    pub fn finish(mut self, needs_checkpoint: bool) -> Vec<Report> {
+        self.fail_renamed_chains();
         let finish = |Chain { mut report, hashes, key }| {
             if self.trusted_key.is_some() && report.signed_through.is_none() {
                 report.fault.get_or_insert(Fault::Unsigned);
@@ -170,6 +174,31 @@ impl Verifier {
             report
         };
         self.chains.into_values().map(finish).collect()
+    }
+
+    /// Fails each chain that continues another, and that other chain. Altering `chain` in the first or last entries
+    /// splits a chain into two parts that would each pass as a partial export.
+    fn fail_renamed_chains(&mut self) {
+        let mut renamed = Vec::new();
+        for (name, chain) in &self.chains {
+            let (number, Some(previous)) = (chain.report.first, chain.hashes.first()) else {
+                continue;
+            };
+            let continued = self.chains.iter().find(|(_, other)| {
+                other.report.first < number && other.hash_at(number - 1) == Some(*previous)
+            });
+            if let Some((other, _)) = continued {
+                renamed.extend([(name.clone(), number), (other.clone(), number)]);
+            }
+        }
+        for (name, number) in renamed {
+            if let Some(Chain { report, .. }) = self.chains.get_mut(&name)
+                && report.fault.is_none()
+            {
+                report.broken_at = Some(number);
+                report.fault = Some(Fault::Entry { number, fault: EntryFault::ChainRenamed });
+            }
+        }
     }
 }
 
