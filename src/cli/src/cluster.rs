@@ -238,8 +238,22 @@ async fn status(context: &Context) -> Result<(), Failure> {
     })?;
     match field!(ClusterView: leader).decode(&cluster).flatten() {
         Some(_) => Ok(()),
-        None => Err(Failure::new(Exit::Unavailable, "the cluster has no leader")),
+        None => Err(Failure::new(Exit::Unavailable, describe_no_leader(&cluster))),
     }
+}
+
+fn describe_no_leader(cluster: &Value) -> String {
+    let nodes = field!(ClusterView: nodes).items(cluster).iter();
+    let voters = nodes.filter(|node| field!(NodeView: voter).json(node) == true);
+    let all = voters.clone().count();
+    let up = voters.filter(|node| field!(NodeView: reachable).json(node) == true).count();
+    if all == 0 || 2 * up > all {
+        return "the cluster has no leader".to_owned();
+    }
+    format!(
+        "the cluster has no leader and no quorum: {up} of {all} voters responded; restart or reconnect the others, \
+         or see `peat-gateway cluster recover --help` if they are permanently lost"
+    )
 }
 
 fn render_status(cluster: &Value) -> String {

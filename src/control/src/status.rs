@@ -18,7 +18,7 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct ClusterStatus {
     /// The cluster ID. `None` until this node belongs to a cluster.
     pub cluster_id: Option<[u8; 16]>,
-    /// The leader known to this node.
+    /// The leader known to this node. `None` if the cluster has no quorum.
     pub leader: Option<NodeId>,
     /// The cluster version as applied on this node. Commands up to this version are enabled.
     pub version: u16,
@@ -49,13 +49,19 @@ impl Status {
     pub async fn cluster(&self, call: &Call) -> Result<Reply<ClusterStatus>, Error> {
         authorize(&call.caller, Operation::ReadCluster, Resource::Platform)?;
         let nodes = self.cluster.members(MEMBERS_TIMEOUT).await;
+        let membership = self.cluster.membership();
+        // Raft remembers a leader until another is elected, which never happens without a quorum.
+        let leader = self.cluster.leader().filter(|leader| {
+            let responds = nodes.iter().any(|node| node.node_id == *leader && node.reachable);
+            has_quorum(&nodes, membership.joint) && (responds || self.check_readiness().is_ok())
+        });
         let value = ClusterStatus {
             cluster_id: self.cluster.cluster_id(),
-            leader: self.cluster.leader(),
+            leader,
             version: self.cluster.cluster_version(),
             upgrade: self.cluster.upgrade(&nodes),
             nodes,
-            membership: self.cluster.membership(),
+            membership,
         };
         Ok(Reply { value, index: self.applied_index() })
     }
@@ -100,4 +106,16 @@ impl Status {
     pub fn cluster_id(&self) -> Option<[u8; 16]> {
         self.cluster.cluster_id()
     }
+}
+
+/// Returns whether a quorum of the voters responded to this node, or recently to the leader.
+fn has_quorum(nodes: &[NodeStatus], is_joint: bool) -> bool {
+    let is_up = |node: &&NodeStatus| {
+        node.reachable
+            || node.last_contact_ms.is_some_and(|ms| Duration::from_millis(ms) < MEMBERS_TIMEOUT)
+    };
+    let voters = || nodes.iter().filter(|node| node.voter);
+    let (up, all) = (voters().filter(is_up).count(), voters().count());
+    // While one voter replaces another, half of the two sets' union can be a majority of each.
+    2 * up > all || (is_joint && 2 * up == all)
 }

@@ -11,7 +11,7 @@ use crate::{StopAdvice, UpgradeView, Who};
 pub struct ClusterView {
     /// The cluster's ID: 32 hexadecimal digits; null until this node belongs to a cluster.
     pub cluster_id: Option<String>,
-    /// The leader's node ID; null if no leader is known.
+    /// The leader's node ID; null if no leader is known, or if there is no quorum.
     pub leader: Option<String>,
     /// The cluster version, which determines the commands and features in use. Finishing an upgrade
     /// raises the version.
