@@ -123,12 +123,18 @@ impl AttemptLog {
     }
 
     async fn report_once<J: Journal>(&self, journal: &J, request: &str) -> Result<(), WorkError> {
+        let stores_events = journal.supports_repairs();
         let (update, halt) = {
             let mut pending = self.pending();
             let attempts = pending
                 .attempts
                 .drain(..)
-                .map(|attempt| Attempt { request: request.to_owned(), ..attempt })
+                .map(|attempt| Attempt {
+                    request: request.to_owned(),
+                    event_id: attempt.event_id.filter(|_| stores_events),
+                    document: attempt.document.filter(|_| stores_events),
+                    ..attempt
+                })
                 .collect();
             (SinkUpdate::Tried { attempts, trouble: pending.failure.clone() }, pending.halt.take())
         };
@@ -212,6 +218,8 @@ pub fn attempt(
         delivered: result.is_ok(),
         status,
         answer: truncate(detail),
+        event_id: batch.first().map(|first| first.event_id),
+        document: batch.first().map(|first| (first.app.clone(), first.document.clone())),
     }
 }
 

@@ -159,6 +159,7 @@ mod tests {
             ahead: Vec::new(),
             round: None,
             checkpoint: None,
+            delivered: None,
         }
     }
 

@@ -287,6 +287,7 @@ async fn prepare<J: Journal>(
     {
         (cursor.acknowledged, cursor.ahead) = (previous.acknowledged, previous.ahead.clone());
         cursor.checkpoint = previous.checkpoint.clone().or(cursor.checkpoint);
+        cursor.delivered = cursor.delivered.max(previous.delivered);
     }
     let Opened { destination, renderer } =
         open::for_delivery(journal, &environment.settings, sink, &cursor).await?;

@@ -16,3 +16,8 @@ pub struct FileSink {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rotate_ms: Option<u64>,
 }
+
+impl FileSink {
+    /// The default of `rotate_bytes`.
+    pub const DEFAULT_ROTATE_BYTES: u64 = 256 << 20;
+}

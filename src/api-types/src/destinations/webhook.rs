@@ -22,6 +22,13 @@ pub struct WebhookSink {
     pub requests_max: Option<u64>,
 }
 
+impl WebhookSink {
+    /// Returns `requests_max`, or its default.
+    pub fn effective_requests_max(&self) -> u64 {
+        self.requests_max.unwrap_or_else(|| if self.batch_max.is_some() { 4 } else { 16 })
+    }
+}
+
 /// The payload format of a webhook.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]

@@ -27,6 +27,9 @@ pub struct SinkFlow {
     pub state: SinkState,
     /// The sequence number up to which all events are acknowledged.
     pub acknowledged: u64,
+    /// The number of events that the destination has accepted, including redeliveries. Unlike `acknowledged`, it
+    /// excludes filtered, skipped and dead-lettered events. Null until the sink makes progress at cluster version 8.
+    pub delivered: Option<u64>,
     /// The number of events that the sink hasn't acknowledged.
     pub behind: u64,
     /// The number of dead letters: events that the sink rejected, and events queued after them.

@@ -9,7 +9,9 @@ use utoipa::ToSchema;
 pub struct CursorView {
     /// Every event up to and including this sequence is acknowledged.
     pub acknowledged: u64,
-    /// Inclusive ranges of sequence numbers above `acknowledged` that are also acknowledged.
+    /// Inclusive ranges `[first, last]` of sequence numbers above `acknowledged` that are also acknowledged.
+    // utoipa describes a tuple with `"items": false`, which client generators reject.
+    #[schema(value_type = Vec<Vec<u64>>)]
     pub ahead: Vec<(u64, u64)>,
     /// The sequence number of the newest event in the journal.
     pub head: u64,
@@ -24,6 +26,7 @@ pub struct CursorView {
     /// The first and last sequence numbers of the latest events that the sink skipped, because the journal had
     /// dropped them or lacked their documents; null if there were none. The sink received the current documents
     /// instead.
+    #[schema(value_type = Option<Vec<u64>>, min_items = 2, max_items = 2)]
     pub missed: Option<(u64, u64)>,
 }
 
@@ -36,6 +39,12 @@ pub struct AttemptView {
     pub duration_ms: u64,
     /// The sequence number of the first event; 0 for a test.
     pub sequence: u64,
+    /// The ID of the first event; null for an attempt from before cluster version 8.
+    pub event_id: Option<String>,
+    /// The formation of the first event; null for an attempt from before cluster version 8.
+    pub app_id: Option<String>,
+    /// The document of the first event; null for an attempt from before cluster version 8.
+    pub document_id: Option<String>,
     /// The number of events sent.
     pub events: u64,
     /// The total size of the sent events, in bytes.
@@ -62,11 +71,17 @@ impl From<Attempt> for AttemptView {
             delivered,
             status,
             answer,
+            event_id,
+            document,
         } = attempt;
+        let (app, document) = document.unzip();
         Self {
             ended_at: at,
             duration_ms,
             sequence,
+            event_id: event_id.map(|id| id.to_string()),
+            app_id: app.map(|app| app.to_string()),
+            document_id: document.map(|key| key.as_str().to_owned()),
             events,
             bytes,
             request,

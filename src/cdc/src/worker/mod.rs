@@ -139,7 +139,9 @@ struct Worker<J> {
     checks: Checks,
     /// The number of failed attempts since the last success.
     failed_attempts: u64,
-    /// Whether the cluster stores checkpoints.
+    /// The sink's total of events that the destination has accepted.
+    delivered: u64,
+    /// Whether the cluster stores checkpoints and `delivered`.
     supports_repairs: bool,
     submitted_checkpoint: Option<String>,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
@@ -166,6 +168,7 @@ impl<J: Journal> Worker<J> {
             probes: Probes::default(),
             checks: Checks::default(),
             failed_attempts: 0,
+            delivered: context.cursor.delivered.unwrap_or(0),
             supports_repairs: context.journal.supports_repairs(),
             submitted_checkpoint: context.cursor.checkpoint,
             journal: context.journal,
@@ -323,6 +326,7 @@ impl<J: Journal> Worker<J> {
             Ok(receipt) => {
                 self.metrics.attempt(None);
                 self.metrics.delivered.inc_by(batch.len() as u64);
+                self.delivered += batch.len() as u64;
                 self.metrics.duplicates.inc_by(receipt.duplicates);
                 self.breaker.record_response(Instant::now());
                 self.evidence.record_success(start);
@@ -387,6 +391,7 @@ impl<J: Journal> Worker<J> {
             ahead,
             round: self.round,
             checkpoint: self.submitted_checkpoint.clone(),
+            delivered: self.supports_repairs.then_some(self.delivered),
         });
     }
 
@@ -401,6 +406,7 @@ impl<J: Journal> Worker<J> {
             ahead,
             round: self.round,
             checkpoint: self.checkpoint(),
+            delivered: self.supports_repairs.then_some(self.delivered),
             ..Cursor::default()
         }
     }

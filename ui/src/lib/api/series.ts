@@ -4,11 +4,12 @@ import type { RowOf } from '$lib/api/routes';
 import { sumOf } from '$lib/text/units';
 
 export type FlowPoint = RowOf<'/flow'>['points'][number];
-export type Sample = { at: number; value: number };
+type Sample = { at: number; value: number };
 export type Measure = (now: FlowPoint, before: FlowPoint) => number;
 
-export const STEP_MS = 5000;
-export const WINDOW_MS = 15 * 60_000;
+const STEP_MS = 5000;
+/** Enough for the current rates. The charts get their history from the gateway. */
+export const WINDOW_MS = 3 * STEP_MS;
 
 /** Appends a point if a step has elapsed, and drops points that are outside the window. */
 export function withPoint(points: FlowPoint[], point: FlowPoint): FlowPoint[] {
@@ -22,13 +23,17 @@ const perSecond = (count: number, now: FlowPoint, before: FlowPoint) =>
 
 export const changeRate: Measure = (now, before) => perSecond(now.head - before.head, now, before);
 
-/** Measures the delivery rate of one sink, or of all sinks. New dead letters don't count as deliveries. */
+/** Measures the delivery rate of one sink, or of all sinks. Filtered and rejected events don't count. */
 export function deliveryRate(sinkId?: string): Measure {
-  const delivered = ({ sinks }: FlowPoint, id: string) => sinks[id].acknowledged - sinks[id].dead_letters;
+  const delivered = (now: FlowPoint['sinks'][string], before: typeof now) =>
+    now.delivered == null
+      ? // Before cluster version 8, deliveries aren't counted, so this estimate includes filtered events.
+        now.acknowledged - now.dead_letters - (before.acknowledged - before.dead_letters)
+      : now.delivered - (before.delivered ?? 0);
   return (now, before) =>
     sumOf(
       Object.keys(now.sinks).filter((id) => id in before.sinks && id === (sinkId ?? id)),
-      (id) => perSecond(delivered(now, id) - delivered(before, id), now, before),
+      (id) => perSecond(delivered(now.sinks[id], before.sinks[id]), now, before),
     );
 }
 

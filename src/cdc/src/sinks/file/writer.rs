@@ -10,7 +10,7 @@ use peat_gateway_state::ids::Epoch;
 use thiserror::Error;
 
 /// Default maximum file size. A file is rotated before it would exceed the limit.
-const FILE_BYTES_MAX: u64 = 256 << 20;
+const FILE_BYTES_MAX: u64 = peat_gateway_api_types::FileSink::DEFAULT_ROTATE_BYTES;
 /// Maximum number of times the same lines are written if each file is moved or removed during the write.
 const MOVES_MAX: usize = 3;
 /// Chunk size for scanning backward to the last line break.

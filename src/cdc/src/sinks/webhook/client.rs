@@ -30,9 +30,6 @@ const DRAIN_BODY_TIMEOUT: Duration = Duration::from_millis(50);
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of characters logged from an error response body.
 const EXCERPT_CHARACTERS: usize = 200;
-/// Default number of concurrent requests, without and with batching.
-const REQUESTS: u64 = 16;
-const BATCH_REQUESTS: u64 = 4;
 /// Maximum bytes of events per batch. Even with CloudEvents envelopes, the body stays below 1 MiB, a common
 /// server limit.
 const BATCH_BYTES_MAX: usize = 512 << 10;
@@ -141,9 +138,8 @@ impl WebhookDestination {
 
 impl Destination for WebhookDestination {
     fn limits(&self) -> DeliveryLimits {
-        let WebhookSink { batch_max, requests_max, .. } = self.settings;
-        let attempts_max =
-            requests_max.unwrap_or_else(|| batch_max.map_or(REQUESTS, |_| BATCH_REQUESTS)) as usize;
+        let batch_max = self.settings.batch_max;
+        let attempts_max = self.settings.effective_requests_max() as usize;
         // A batch contains events from one lane, so additional lanes would only make batches smaller.
         let lanes = batch_max.map_or(LANES, |_| attempts_max);
         DeliveryLimits {
