@@ -26,14 +26,69 @@ pub fn is_invisible(character: char) -> bool {
         )
 }
 
-/// Returns the text for display, with each invisible character replaced by U+FFFD.
+/// Returns whether the text has an invisible character that isn't part of an emoji.
+pub fn has_invisible(text: &str) -> bool {
+    with_visibility(text).any(|(_, is_visible)| !is_visible)
+}
+
+/// Returns the text for display, with each invisible character that isn't part of an emoji replaced by U+FFFD.
 pub fn replace_invisible(text: &str) -> String {
-    text.chars().map(|c| if is_invisible(c) { char::REPLACEMENT_CHARACTER } else { c }).collect()
+    with_visibility(text)
+        .map(
+            |(character, is_visible)| {
+                if is_visible { character } else { char::REPLACEMENT_CHARACTER }
+            },
+        )
+        .collect()
+}
+
+/// Joins two emoji into one (Unicode TS #51).
+const JOINER: char = '\u{200d}';
+/// Selects the emoji form of the preceding symbol.
+const EMOJI_SELECTOR: char = '\u{fe0f}';
+/// Draws a key around the preceding digit.
+const KEYCAP: char = '\u{20e3}';
+
+/// Returns each character, and whether it is visible by itself or changes how an emoji looks.
+fn with_visibility(text: &str) -> impl Iterator<Item = (char, bool)> {
+    text.char_indices().map(|(at, character)| {
+        let (before, rest) = text.split_at(at);
+        let (_, after) = rest.split_at(character.len_utf8());
+        let is_visible = match character {
+            EMOJI_SELECTOR => before.ends_with(is_pictograph) || after.starts_with(KEYCAP),
+            JOINER => {
+                before.strip_suffix(EMOJI_SELECTOR).unwrap_or(before).ends_with(is_pictograph)
+                    && after.starts_with(is_pictograph)
+            }
+            _ => !is_invisible(character),
+        };
+        (character, is_visible)
+    })
+}
+
+/// Returns whether a character is in one of the blocks of symbols that emoji come from.
+fn is_pictograph(character: char) -> bool {
+    matches!(character, '\u{2190}'..='\u{2bff}' | '\u{1f000}'..='\u{1faff}')
+        || "©®‼⁉™ℹ〰〽㊗㊙".contains(character)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn joiners_and_selectors_are_kept_only_in_emoji() {
+        for emoji in
+            ["👩\u{200d}🚒", "👩🏽\u{200d}⚕\u{fe0f}", "🏳\u{fe0f}\u{200d}🌈", "1\u{fe0f}\u{20e3}"]
+        {
+            assert!(!has_invisible(emoji), "{emoji}");
+            assert_eq!(replace_invisible(emoji), emoji);
+        }
+        for text in ["a\u{200d}b", "🚒\u{200d}", "\u{200d}🚒", "a\u{fe0f}", "🚒\u{fe0f}\u{fe0f}"]
+        {
+            assert!(has_invisible(text), "{text:?}");
+        }
+    }
 
     #[test]
     fn invisible_characters_are_replaced_and_letters_of_all_scripts_are_kept() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_api_types::invisible_chars::is_invisible;
+use peat_gateway_api_types::invisible_chars::has_invisible;
 pub use peat_gateway_api_types::{ProviderKind, UsedFor};
 use peat_gateway_config::Secret;
 use peat_gateway_identity::{certificate, oidc, saml};
@@ -87,7 +87,7 @@ impl Definition {
     pub(super) fn changed(&self, protocol: Protocol, changes: &Changes) -> Result<Self, Error> {
         let display_name = changes.display_name.as_ref().unwrap_or(&self.display_name).trim();
         if !(1..=DISPLAY_NAME_CHARACTERS_MAX).contains(&display_name.chars().count())
-            || display_name.contains(is_invisible)
+            || has_invisible(display_name)
         {
             return Err(invalid(
                 "display_name",
