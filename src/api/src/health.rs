@@ -56,17 +56,36 @@ impl Api {
         }
         self.service.status.check_readiness().map_err(|error| error.to_string())
     }
+
+    /// Returns the node's health, as far as it is known without a read.
+    pub(super) fn health(&self) -> HealthView {
+        let mut health = health_view(self.ready(), self.service.status.health().alarms);
+        health.completeness = self.service.completeness.worst_status();
+        health.problems = self.notices.all();
+        health.problems.extend(self.service.keys.problems());
+        if !health.problems.is_empty() {
+            health.status = HealthStatus::Degraded;
+        }
+        health
+    }
+
+    /// Returns the node's metrics in the Prometheus text format.
+    pub(super) fn render_metrics(
+        &self,
+        with_organizations: bool,
+    ) -> Result<Vec<u8>, prometheus::Error> {
+        let status = &self.service.status;
+        let (version, ready) = (status.cluster_version(), self.ready().is_ok());
+        self.metrics.render(&status.local(), &status.health(), version, ready, with_organizations)
+    }
 }
 
 /// Returns the node's health. The status is always 200, as scripts for earlier gateways expect.
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
 async fn health(State(api): State<Api>) -> Json<HealthView> {
-    let mut health = health_view(api.ready(), api.service.status.health().alarms);
-    health.completeness = api.service.completeness.worst_status();
-    health.problems = api.notices.all();
-    health.problems.extend(api.service.keys.problems());
-    health.problems.extend(api.service.authenticator.admin_token_notice().await);
-    if !health.problems.is_empty() {
+    let mut health = api.health();
+    if let Some(notice) = api.service.authenticator.admin_token_notice().await {
+        health.problems.push(notice);
         health.status = HealthStatus::Degraded;
     }
     Json(health)
@@ -84,13 +103,8 @@ async fn metrics(
     State(api): State<Api>,
     Extension(context): Extension<RequestContext>,
 ) -> Result<Response, Failure> {
-    let node = api.service.status.local();
-    let ready = api.ready().is_ok();
-    let version = api.service.status.cluster_version();
-    let health = api.service.status.health();
     let with_organizations = context.caller.may(Operation::ReadMetrics, Resource::Platform);
-    let rendered = api.metrics.render(&node, &health, version, ready, with_organizations);
-    let text = rendered.map_err(Error::internal)?;
+    let text = api.render_metrics(with_organizations).map_err(Error::internal)?;
     Ok(([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response())
 }
 

@@ -1,8 +1,10 @@
-//! Routes for each member's machine status and backups.
+//! Routes for each member's machine status, backups and diagnostics.
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use peat_gateway_api_types::{AskedMember, BackupStatus, MemberBackups, MemberVitals};
+use peat_gateway_api_types::{
+    AskedMember, BackupStatus, MemberBackups, MemberDiagnostics, MemberHealth, MemberVitals,
+};
 use peat_gateway_cluster::MemberResponse;
 use peat_gateway_control::vitals::Survey;
 use utoipa_axum::router::OpenApiRouter;
@@ -13,7 +15,11 @@ use super::request::{Empty, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(list_vitals)).routes(routes!(list_backups, back_up_now))
+    OpenApiRouter::new()
+        .routes(routes!(list_vitals))
+        .routes(routes!(list_member_health))
+        .routes(routes!(list_backups, back_up_now))
+        .routes(routes!(list_diagnostics))
 }
 
 fn respond<T, V>(survey: Survey<T>, view: fn(AskedMember, Option<T>) -> V) -> ApiResponse<Vec<V>> {
@@ -38,6 +44,31 @@ async fn list_vitals(
         member,
         vitals,
     }))
+}
+
+/// Returns each member's readiness, alarms and problems. Does not require a quorum.
+#[utoipa::path(get, path = "/cluster/health", tag = "cluster", responses((status = 200, body = [MemberHealth])))]
+async fn list_member_health(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> HandlerResult<Vec<MemberHealth>> {
+    let survey = api.service.nodes.health(&request.call).await?;
+    Ok(respond(survey, |member, health| MemberHealth { member, health }))
+}
+
+/// Returns each member's health, redacted configuration, metrics and recent problems. Does not require a quorum.
+#[utoipa::path(
+    get,
+    path = "/cluster/diagnostics",
+    tag = "cluster",
+    responses((status = 200, body = [MemberDiagnostics]))
+)]
+async fn list_diagnostics(
+    State(api): State<Api>,
+    request: ReadRequest<()>,
+) -> HandlerResult<Vec<MemberDiagnostics>> {
+    let survey = api.service.nodes.diagnostics(&request.call).await?;
+    Ok(respond(survey, |member, diagnostics| MemberDiagnostics { member, diagnostics }))
 }
 
 /// Returns each member's saved snapshots, next scheduled backup, and last failure. Does not require a quorum.

@@ -53,6 +53,11 @@ impl Client {
         &self.urls
     }
 
+    /// Returns one client per URL, for requests whose response depends on the node.
+    pub fn per_node(&self) -> impl Iterator<Item = Self> {
+        self.urls.iter().map(|url| Self { urls: vec![url.clone()], ..self.clone() })
+    }
+
     /// Returns the same client with another bearer token, or with none.
     #[must_use]
     pub fn with_token(self, token: Option<&str>) -> Self {

@@ -21,6 +21,7 @@ mod log_filter;
 mod network;
 mod path;
 mod raw;
+mod recent_problems;
 pub mod reference;
 mod setting;
 mod sources;
@@ -28,6 +29,7 @@ pub mod telemetry;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -40,6 +42,7 @@ pub use path::argument as path_argument;
 pub use path::read as read_path;
 pub use peat_gateway_host::environment::{Environment, Process};
 pub use peat_gateway_host::secret::Secret;
+pub use recent_problems::recent_problems;
 pub use setting::{Kind, Section, Setting};
 
 use raw::RawConfig;
@@ -59,7 +62,7 @@ pub struct Config {
     pub cluster: Cluster,
     /// Disk limits and integrity checks for the data directory.
     pub storage: Storage,
-    /// How the leader observes meshes.
+    /// How the leader observes meshes. After loading, `port_fallback` is always set.
     pub mesh: Mesh,
     /// How changes are delivered to sinks.
     pub cdc: Cdc,
@@ -131,7 +134,7 @@ impl Config {
         let keys = Keys::read(&mut given);
         let cluster = Cluster::read(&mut given);
         let storage = Storage::read(&mut given);
-        let mesh = Mesh::read(&mut given);
+        let mut mesh = Mesh::read(&mut given);
         let cdc = Cdc::read(&mut given);
         let backup = Backup::read(&mut given);
         let mut log = Log::read(&mut given);
@@ -154,7 +157,7 @@ impl Config {
         if let Some(storage) = &storage {
             check::storage(&mut given, storage);
         }
-        if let Some(mesh) = &mesh {
+        if let Some(mesh) = &mut mesh {
             check::mesh(&mut given, mesh);
         }
         if let Some(cdc) = &cdc {
@@ -203,6 +206,22 @@ impl Config {
             }
             _ => Err(Problems(problems)),
         }
+    }
+
+    /// Returns every setting by its key, without secrets. An unset setting has no value.
+    pub fn redacted(&self) -> BTreeMap<String, Option<String>> {
+        let sections: [_; SECTIONS.len()] = [
+            self.gateway.redacted(),
+            self.identity.redacted(),
+            self.keys.redacted(),
+            self.cluster.redacted(),
+            self.storage.redacted(),
+            self.mesh.redacted(),
+            self.cdc.redacted(),
+            self.backup.redacted(),
+            self.log.redacted(),
+        ];
+        sections.into_iter().flatten().map(|(key, value)| (key.to_owned(), value)).collect()
     }
 
     /// Fills in defaults that depend on other settings or on the host.

@@ -71,6 +71,15 @@ impl Value for Vec<Network> {
         };
         items.into_iter().map(read).collect()
     }
+    fn redacted(&self) -> Option<String> {
+        let text = |Network(network): &Network| match network.addr().to_ipv4_mapped() {
+            Some(address) if network.prefix_len() >= 96 => {
+                format!("{address}/{}", network.prefix_len() - 96)
+            }
+            _ => network.to_string(),
+        };
+        self.iter().map(text).collect::<Vec<_>>().redacted()
+    }
 }
 
 #[cfg(test)]

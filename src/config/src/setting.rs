@@ -63,6 +63,8 @@ pub(super) trait Value: Sized {
     const KIND: Kind;
     /// Parses the text. The error message completes "… is".
     fn parse(text: &str) -> Result<Self, String>;
+    /// Returns the value as text without secrets, or `None` if it is unset.
+    fn redacted(&self) -> Option<String>;
     /// Returns the value to use if the setting is unset and has no default.
     fn absent() -> Option<Self> {
         None
@@ -74,6 +76,9 @@ impl<T: Value> Value for Option<T> {
     fn parse(text: &str) -> Result<Self, String> {
         T::parse(text).map(Some)
     }
+    fn redacted(&self) -> Option<String> {
+        self.as_ref()?.redacted()
+    }
     fn absent() -> Option<Self> {
         Some(None)
     }
@@ -84,12 +89,18 @@ impl Value for String {
     fn parse(text: &str) -> Result<Self, String> {
         if text.trim().is_empty() { Err("empty".into()) } else { Ok(text.to_owned()) }
     }
+    fn redacted(&self) -> Option<String> {
+        Some(without_credentials(self))
+    }
 }
 
 impl Value for PathBuf {
     const KIND: Kind = Kind::Text;
     fn parse(text: &str) -> Result<Self, String> {
         path::read(text).map_err(|error| error.to_string())
+    }
+    fn redacted(&self) -> Option<String> {
+        Some(self.display().to_string())
     }
 }
 
@@ -98,6 +109,9 @@ impl Value for SocketAddr {
     fn parse(text: &str) -> Result<Self, String> {
         text.parse().map_err(|_| "not an address and port like 127.0.0.1:8080 or [::1]:8080".into())
     }
+    fn redacted(&self) -> Option<String> {
+        Some(self.to_string())
+    }
 }
 
 impl Value for u64 {
@@ -105,12 +119,18 @@ impl Value for u64 {
     fn parse(text: &str) -> Result<Self, String> {
         text.parse().map_err(|_| "not a non-negative integer".into())
     }
+    fn redacted(&self) -> Option<String> {
+        Some(self.to_string())
+    }
 }
 
 impl Value for u16 {
     const KIND: Kind = Kind::Number;
     fn parse(text: &str) -> Result<Self, String> {
         text.parse().map_err(|_| "not an integer from 0 to 65535".into())
+    }
+    fn redacted(&self) -> Option<String> {
+        Some(self.to_string())
     }
 }
 
@@ -122,6 +142,9 @@ impl Value for bool {
             "false" | "no" | "off" | "0" => Ok(false),
             _ => Err("neither true nor false".into()),
         }
+    }
+    fn redacted(&self) -> Option<String> {
+        Some(self.to_string())
     }
 }
 
@@ -143,12 +166,18 @@ impl Value for Vec<String> {
         }
         Ok(items)
     }
+    fn redacted(&self) -> Option<String> {
+        (!self.is_empty()).then(|| without_credentials(&self.join(",")))
+    }
 }
 
 impl Value for Secret {
     const KIND: Kind = Kind::Secret;
     fn parse(text: &str) -> Result<Self, String> {
         Secret::parse(text).map_err(|error| error.to_string())
+    }
+    fn redacted(&self) -> Option<String> {
+        Some(REDACTED.to_owned())
     }
 }
 
@@ -158,6 +187,32 @@ impl Value for Kek {
         let key = Secret::parse(text).map_err(|error| error.to_string())?;
         Kek::parse(key.expose())
             .map_err(|_| "neither 64 hexadecimal digits nor 32 bytes in base64".into())
+    }
+    fn redacted(&self) -> Option<String> {
+        Some(REDACTED.to_owned())
+    }
+}
+
+/// Replaces a secret in diagnostics.
+const REDACTED: &str = "[redacted]";
+
+/// Redacts the user information and the query of URLs. The text isn't parsed, because a password may contain
+/// separators; if it has several URLs, this removes more than necessary.
+fn without_credentials(text: &str) -> String {
+    let text = match text.rsplit_once('@') {
+        Some((before, after)) => {
+            let scheme = before.split_once("://").map(|(scheme, _)| scheme);
+            let scheme = scheme.filter(|scheme| scheme.chars().all(|c| c.is_ascii_alphabetic()));
+            let prefix = scheme.map(|scheme| format!("{scheme}://")).unwrap_or_default();
+            // The `@` may be in the query, whose remainder would then pass as the host.
+            let host = if before.contains('?') { REDACTED } else { after };
+            format!("{prefix}{REDACTED}@{host}")
+        }
+        None => text.to_owned(),
+    };
+    match text.split_once('?') {
+        Some((address, _)) => format!("{address}?{REDACTED}"),
+        None => text,
     }
 }
 
@@ -223,6 +278,11 @@ macro_rules! components {
                     $( let $field = given.value::<$type>($crate::setting::key!($section, $field $(, $key)?), $default); )+
                     Some(Self { $($field: $field?),+ })
                 }
+
+                /// Returns each setting's key and its value without secrets.
+                pub(super) fn redacted(&self) -> Vec<(&'static str, Option<String>)> {
+                    vec![$( ($crate::setting::key!($section, $field $(, $key)?), Value::redacted(&self.$field)) ),+]
+                }
             }
         )+
 
@@ -231,3 +291,21 @@ macro_rules! components {
     };
 }
 pub(super) use components;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_in_urls_are_redacted() {
+        for (text, expected) in [
+            ("nats://host:4222", "nats://host:4222"),
+            ("nats://user:p@ss,w/rd@host:4222", "nats://[redacted]@host:4222"),
+            ("user:pass://word@host", "[redacted]@host"),
+            ("https://host/path?key=secret", "https://host/path?[redacted]"),
+            ("https://host/path?key=sec@ret", "https://[redacted]@[redacted]"),
+        ] {
+            assert_eq!(without_credentials(text), expected);
+        }
+    }
+}

@@ -11,8 +11,14 @@ use super::setting::{Kind, Setting, current_name};
 use super::{SECTIONS, settings};
 
 /// Variables used by the CLI and by `dev`, which are not node settings.
-pub(super) const OTHER_VARIABLES: &[&str] =
-    &["PEAT_CONFIG", "PEAT_URL", "PEAT_CA", "PEAT_UI", peat_gateway_host::parent::DIE_WITH_PARENT];
+pub(super) const OTHER_VARIABLES: &[&str] = &[
+    "PEAT_CONFIG",
+    "PEAT_URL",
+    "PEAT_CA",
+    "PEAT_CONTEXT",
+    "PEAT_UI",
+    peat_gateway_host::parent::DIE_WITH_PARENT,
+];
 
 /// Variable prefixes of features that this build doesn't include.
 const MISSING_FEATURES: &[(&str, &str)] =

@@ -11,8 +11,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use thiserror::Error;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::fmt::writer::MakeWriterExt as _;
 
 use crate::Log;
+use crate::recent_problems::Recorder;
 
 /// Bytes that a writable pipe accepts atomically. (POSIX, `PIPE_BUF` on Linux)
 const PART_BYTES: usize = 4096;
@@ -44,9 +47,11 @@ pub fn start(log: &Log) -> Result<(), TelemetryError> {
     let filter = EnvFilter::builder()
         .parse(with_moved_targets(&log.filter))
         .map_err(|error| TelemetryError(error.to_string()))?;
+    let warn = LevelFilter::WARN.into_level().expect("only `OFF` has no level");
+    let (stderr, recorder) = (|| Lossy(io::stderr().lock()), || Recorder);
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(|| Lossy(io::stderr().lock()))
+        .with_writer(stderr.and(recorder.with_max_level(warn)))
         // Internal errors would be printed to the stderr that just failed, and that failure panics.
         .log_internal_errors(false)
         .with_ansi(io::stderr().is_terminal());

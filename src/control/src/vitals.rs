@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use peat_gateway_api_types::Vitals;
+use peat_gateway_api_types::{Diagnostics, HealthView};
 use peat_gateway_cluster::MemberResponse;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -33,12 +34,18 @@ pub enum MemberQuery {
     BackUpNow,
     /// Returns the completeness of the formations that the node observes; none unless it is the leader.
     Completeness,
+    /// Returns the UDP ports that formations have, if the configuration doesn't determine them.
+    MeshPorts,
+    /// Returns [`Diagnostics`].
+    Diagnostics,
+    /// Returns a [`HealthView`].
+    Health,
 }
 
 /// One response per member.
 pub type Survey<T> = Reply<Vec<MemberResponse<T>>>;
 
-/// Queries every member for its vitals and backups.
+/// Queries every member for its vitals, backups and diagnostics.
 #[derive(Clone)]
 pub struct Nodes {
     store: Store,
@@ -57,6 +64,22 @@ impl Nodes {
     /// The caller isn't allowed to read the cluster status.
     pub async fn vitals(&self, call: &Call) -> Result<Survey<Vitals>, Error> {
         self.survey(call, Operation::ReadCluster, MemberQuery::Vitals).await
+    }
+
+    /// Returns each member's health.
+    ///
+    /// # Errors
+    /// The caller isn't allowed to read the cluster status.
+    pub async fn health(&self, call: &Call) -> Result<Survey<HealthView>, Error> {
+        self.survey(call, Operation::ReadCluster, MemberQuery::Health).await
+    }
+
+    /// Returns each member's diagnostics.
+    ///
+    /// # Errors
+    /// The caller isn't allowed to read diagnostics.
+    pub async fn diagnostics(&self, call: &Call) -> Result<Survey<Diagnostics>, Error> {
+        self.survey(call, Operation::ReadDiagnostics, MemberQuery::Diagnostics).await
     }
 
     /// Returns each member's backup status.

@@ -1,15 +1,24 @@
-//! Handles peer queries about this node's vitals, backups and observed formations.
+//! Handles peer queries about this node's vitals, backups, diagnostics and observed formations.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use peat_gateway_api::{ApiSettings, ServerCertificate, Ui};
+use peat_gateway_api::{ApiSettings, Server, ServerCertificate, Ui};
+use peat_gateway_api_types::Diagnostics;
 use peat_gateway_cluster::{Handle, PeerQueryHandler};
+use peat_gateway_config::{Config, recent_problems};
 use peat_gateway_control::backup::{BackupControl, Backups};
+use peat_gateway_control::formations::BoundPorts;
 use peat_gateway_control::vitals::{MemberQuery, Vitals};
 use peat_gateway_observer::{Gaps, Observer, Peers};
 
+/// Maximum size of the metrics in diagnostics, which must fit in a peer message. Larger metrics are omitted.
+const METRICS_BYTES_MAX: usize = 4 << 20;
+
 struct LocalQueryHandler {
+    configuration: BTreeMap<String, Option<String>>,
+    server: Server,
     handle: Handle,
     started: Instant,
     certificate: Option<ServerCertificate>,
@@ -17,16 +26,20 @@ struct LocalQueryHandler {
     backups: Option<Arc<BackupControl>>,
     gaps: Gaps,
     peers: Peers,
+    ports: BoundPorts,
 }
 
 /// Handles peer queries until the returned value is dropped.
 pub(super) fn start(
+    config: &Config,
     handle: &Handle,
-    api: &ApiSettings,
+    (server, api): (&Server, &ApiSettings),
     backups: &Backups,
     observer: &Observer,
 ) -> Arc<dyn PeerQueryHandler> {
     let handler: Arc<dyn PeerQueryHandler> = Arc::new(LocalQueryHandler {
+        configuration: config.redacted(),
+        server: server.clone(),
         handle: handle.clone(),
         started: Instant::now(),
         certificate: api.certificate.clone(),
@@ -34,6 +47,7 @@ pub(super) fn start(
         backups: backups.control.clone(),
         gaps: observer.metrics.gaps.clone(),
         peers: observer.peers.clone(),
+        ports: observer.service.formations.bound_ports().clone(),
     });
     handle.set_query_handler(&handler);
     handler
@@ -43,9 +57,12 @@ impl PeerQueryHandler for LocalQueryHandler {
     fn answer(&self, query: &str) -> Option<String> {
         match serde_json::from_str(query).ok()? {
             MemberQuery::Vitals => return serde_json::to_string(&self.vitals()).ok(),
+            MemberQuery::Diagnostics => return serde_json::to_string(&self.diagnostics()).ok(),
+            MemberQuery::Health => return serde_json::to_string(&self.server.health()).ok(),
             MemberQuery::Completeness => {
                 return serde_json::to_string(&self.gaps.report(&self.peers)).ok();
             }
+            MemberQuery::MeshPorts => return self.ports.report(),
             MemberQuery::BackUpNow => self.backups.iter().for_each(|backups| backups.request()),
             MemberQuery::Backups => {}
         }
@@ -57,6 +74,26 @@ impl PeerQueryHandler for LocalQueryHandler {
 }
 
 impl LocalQueryHandler {
+    fn diagnostics(&self) -> Diagnostics {
+        let (metrics, metrics_problem) = match self.server.metrics() {
+            Ok(text) if text.len() <= METRICS_BYTES_MAX => {
+                (Some(String::from_utf8_lossy(&text).into_owned()), None)
+            }
+            Ok(_) => (
+                None,
+                Some(format!("they exceed {METRICS_BYTES_MAX} bytes; read /metrics on this node")),
+            ),
+            Err(error) => (None, Some(error.to_string())),
+        };
+        Diagnostics {
+            health: self.server.health(),
+            configuration: self.configuration.clone(),
+            metrics,
+            metrics_problem,
+            recent_problems: recent_problems(),
+        }
+    }
+
     fn vitals(&self) -> Vitals {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let unix_ms = |time: SystemTime| ms(time.duration_since(UNIX_EPOCH).unwrap_or_default());

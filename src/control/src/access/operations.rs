@@ -38,6 +38,8 @@ operations! {
     ReadCluster = "cluster:read", open: true, [PlatformAuditor, Monitor, BackupOperator, KeyOfficer, NodeOperator];
     /// Reads the metrics that are labeled with organizations.
     ReadMetrics = "metrics:read", open: true, [PlatformAuditor, Monitor, NodeOperator];
+    /// Reads every node's redacted configuration, metrics, and latest logged warnings and errors.
+    ReadDiagnostics = "diagnostics:read", open: false, [PlatformAuditor, NodeOperator];
     /// Adds, promotes and removes nodes, transfers leadership, and bootstraps and joins clusters.
     ChangeMembers = "cluster-members:change", open: false, [NodeOperator];
     /// Reads the cluster's settings.
@@ -64,6 +66,8 @@ operations! {
     UpdateOrganization = "organization:update", open: true, [OrgAdmin];
     /// Changes an organization's quotas.
     ChangeQuotas = "organization:change-quotas", open: true, [];
+    /// Sets or removes an organization's history retention, which deletes old document history.
+    ChangeRetention = "organization:change-retention", open: true, [OrgAdmin];
     /// Deletes an organization and all of its resources.
     DeleteOrganization = "organization:delete", open: true, [OrgAdmin];
     /// Reads role bindings, API tokens and sessions.

@@ -72,10 +72,7 @@ impl Formations {
         let Reply { value: (formation, genesis), index } =
             self.decrypt_genesis(snapshot, &org_key, &app_key).await?;
         let shared_key = genesis.shared_key();
-        let gateway_id = match formation.uses_shared_port() {
-            true => self.shared_port_identity().await?.public(),
-            false => endpoint_id(&shared_key, &self.mesh_node_name),
-        };
+        let gateway_id = self.endpoint_in(&formation, &genesis).await?;
         let command =
             Command::ExportCredentials(ExportCredentials { org_id: org_key, app_id: app_key });
         // Until the upgrade is finished, the export is recorded only in the node's log.
@@ -91,6 +88,7 @@ impl Formations {
             formation = app,
             "exported mesh credentials"
         );
+        self.ports.wait_for(&formation).await;
         let value = MeshCredentials {
             mesh_addresses: self.addresses_of(&formation),
             mesh_id: formation.mesh_id,
@@ -100,6 +98,34 @@ impl Formations {
             shared_key: Zeroizing::new(STANDARD.encode(&*shared_key)),
         };
         Ok(Reply { value, index })
+    }
+
+    /// Returns the gateway's endpoint ID in the formation's mesh. It is public, so this isn't a credential export.
+    ///
+    /// # Errors
+    /// `not_found`, `key_provider_unavailable`.
+    pub async fn gateway_id(
+        &self,
+        call: &Call,
+        org: &str,
+        app: &str,
+    ) -> Result<Reply<EndpointId>, Error> {
+        authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
+        let snapshot = self.store.read(call).await?;
+        let Reply { value: (formation, genesis), index } =
+            self.decrypt_genesis(snapshot, &org_id(org)?, &app_id(app)?).await?;
+        Ok(Reply { value: self.endpoint_in(&formation, &genesis).await?, index })
+    }
+
+    pub(super) async fn endpoint_in(
+        &self,
+        formation: &Formation,
+        genesis: &Genesis,
+    ) -> Result<EndpointId, Error> {
+        Ok(match formation.uses_shared_port() {
+            true => self.shared_port_identity().await?.public(),
+            false => endpoint_id(&genesis.shared_key(), &self.mesh_node_name),
+        })
     }
 
     /// Returns the public key of the device with this node name, as peat-node derives it from the shared key.
@@ -119,7 +145,7 @@ impl Formations {
         Ok(PublicKey(*endpoint_id(&genesis.shared_key(), node_name).as_bytes()))
     }
 
-    async fn decrypt_genesis(
+    pub(super) async fn decrypt_genesis(
         &self,
         snapshot: Snapshot,
         org: &OrgId,
