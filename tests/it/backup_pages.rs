@@ -55,6 +55,7 @@ impl OperatorShell {
             .args(["-euc", commands])
             .current_dir(&self.folder)
             .env("PATH", format!("{}:{path}", text(binary.parent().expect("its folder"))))
+            .envs([("XDG_CONFIG_HOME", &self.folder), ("XDG_STATE_HOME", &self.folder)])
             .env("PEAT_URL", &self.url)
             .env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN)
             .env("PEAT_KEK", KEK)

@@ -264,7 +264,7 @@ fn secrets_move_between_providers_and_each_previous_one_can_be_removed() {
             })
             .await;
             let planned = run(&url, &["migrate-keys", "--dry-run"]);
-            assert!(planned.stdout.starts_with("1 secrets would be"), "{planned:?}");
+            assert!(planned.stdout.starts_with("1 secret would be"), "{planned:?}");
             let moved = run(&url, &["migrate-keys"]);
             assert!(moved.stdout.contains("finished"), "{moved:?}");
             let sealing = api.read("/cluster/keys").await["sealing"].clone();

@@ -208,6 +208,7 @@ pub fn run_page_in(page: &str, directory: &Path, environment: &[(&str, &str)]) {
         .args(["180", "unshare", "--net", "--mount", "--map-root-user", "bash", "page.sh"])
         .current_dir(directory)
         .env("PATH", search)
+        .envs([("XDG_CONFIG_HOME", directory), ("XDG_STATE_HOME", directory)])
         .envs(environment.iter().copied())
         .output()
         .expect("timeout and unshare are installed");

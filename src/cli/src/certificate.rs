@@ -23,7 +23,7 @@ use super::{Connection, Context, Failure, amount};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Organization ID
+    /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
     /// Formation ID
@@ -144,10 +144,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let (Verb::List { expiring_within }, None) = (&arguments.verb, &arguments.formation) {
         let request = requests::list_all_certificates()
             .query(&DevicesQuery { name: None, expiring_within_ms: *expiring_within })
-            .query(&ScopeQuery { org_id: arguments.org, app_id: None });
+            .query(&ScopeQuery {
+                org_id: context.optional_org(arguments.org).await?,
+                app_id: None,
+            });
         return context.list(request, &[SCOPE_COLUMNS, COLUMNS].concat()).await;
     }
-    let org = super::required_org(arguments.org.as_deref())?;
+    let org = &*context.org(arguments.org).await?;
     let app = super::required_formation(arguments.formation.as_deref())?;
     let request = match arguments.verb {
         Verb::List { expiring_within } => {

@@ -234,7 +234,7 @@ impl Connection {
     /// The former [`Connection::connect`].
     #[doc(hidden)]
     pub fn open(self, environment: &dyn Environment) -> Result<Session, CallError> {
-        let Context { client, format } = self.connect(environment)?;
+        let Context { client, format, .. } = self.connect(environment)?;
         Ok(Session { client: Client(client), format })
     }
 }

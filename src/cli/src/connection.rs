@@ -14,35 +14,42 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::Failure;
+use super::contexts::{Contexts, SavedContext};
 use super::fields::items;
 use super::login::StoredSessions;
 use super::output::{self, Column, Format};
 
+/// The heading of these options in `--help`.
+const HEADING: &str = "Global options";
+
 /// Options shared by all client commands.
 #[derive(Args, Clone, Debug)]
 pub struct Connection {
-    /// Comma-separated node URLs, tried in order [PEAT_URL; default: the local node described by
-    /// PEAT_GATEWAY_BIND and PEAT_TLS_CERT, or http://127.0.0.1:8080]
-    #[arg(long, global = true, value_delimiter = ',', value_name = "URL")]
-    url: Vec<String>,
+    /// Saved context that supplies the omitted options [PEAT_CONTEXT; default: the current context]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "NAME")]
+    context: Option<String>,
+    /// Comma-separated node URLs, tried in order [PEAT_URL; default: the context's, the local node
+    /// described by PEAT_GATEWAY_BIND and PEAT_TLS_CERT, or http://127.0.0.1:8080]
+    #[arg(long, global = true, help_heading = HEADING, value_delimiter = ',', value_name = "URL")]
+    pub(crate) url: Vec<String>,
     /// Bearer token; visible to other users of this machine, so prefer --token-file or PEAT_ADMIN_TOKEN
-    #[arg(long, global = true, conflicts_with = "token_file")]
-    token: Option<String>,
+    #[arg(long, global = true, help_heading = HEADING, conflicts_with = "token_file")]
+    pub(crate) token: Option<String>,
     /// File that contains the bearer token [default: from PEAT_ADMIN_TOKEN_FILE]
-    #[arg(long, global = true, value_name = "FILE", value_parser = path_argument())]
-    token_file: Option<PathBuf>,
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE", value_parser = path_argument())]
+    pub(crate) token_file: Option<PathBuf>,
     /// PEM file with the only CAs trusted to sign the nodes' certificates [PEAT_CA; default: the system trust
     /// store]
-    #[arg(long, global = true, value_name = "FILE", value_parser = path_argument())]
-    ca: Option<PathBuf>,
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE", value_parser = path_argument())]
+    pub(crate) ca: Option<PathBuf>,
     /// Reason for the change, recorded in its audit entry
-    #[arg(long, global = true, value_name = "TEXT")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "TEXT")]
     audit_reason: Option<String>,
     /// Number of times to retry a request, with backoff, while the cluster is unreachable or unavailable
-    #[arg(long, global = true, value_name = "N", default_value_t = 0)]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "N", default_value_t = 0)]
     retries: usize,
     /// Output format
-    #[arg(short, long, global = true, value_enum, default_value_t)]
+    #[arg(short, long, global = true, help_heading = HEADING, value_enum, default_value_t)]
     output: Format,
 }
 
@@ -55,6 +62,10 @@ pub struct Context {
     pub client: Client,
     /// The output format.
     pub format: Format,
+    /// The organization of the saved context that applies.
+    pub(crate) default_org: Option<String>,
+    /// Whether the saved context has a token, which takes precedence over a stored session.
+    pub(crate) has_saved_token: bool,
 }
 
 impl Connection {
@@ -63,10 +74,10 @@ impl Connection {
         self.output
     }
 
-    /// Builds the client. No node is contacted yet.
+    /// Builds the client from the flags, or else the variables, or else the saved context. No node is contacted yet.
     ///
     /// # Errors
-    /// A URL, the token file or the CA bundle is unusable.
+    /// A URL, the context, the token file or the CA bundle is unusable.
     pub fn connect(self, environment: &dyn Environment) -> Result<Context, Error> {
         let variables = environment.variables();
         let variable =
@@ -75,21 +86,25 @@ impl Connection {
             let file = variable(name).map(read_path).transpose();
             file.map_err(|why| Error::Usage(format!("the variable {name} is {why}")))
         };
-        // Inside a node's container, the node's own variables specify how to reach it.
-        let local_certificate = match self.url.is_empty() && variable("PEAT_URL").is_none() {
-            true => named_file("PEAT_TLS_CERT")?,
-            false => None,
-        };
-        let local_url = local_url(variable("PEAT_GATEWAY_BIND"), local_certificate.is_some());
         let given = match self.url.is_empty() {
-            true => variable("PEAT_URL").unwrap_or(&local_url).to_owned(),
-            false => self.url.join(","),
+            true => variable("PEAT_URL").map(split_urls),
+            false => Some(split_urls(&self.url.join(","))),
         };
-        let urls: Vec<String> = unquoted(&given)
-            .split([',', ';', ' ', '\n'])
-            .map(|url| unquoted(trim(url)).to_owned())
-            .filter(|url| !url.is_empty())
-            .collect();
+        let bind = variable("PEAT_GATEWAY_BIND");
+        let saved = match self.context.as_deref().or_else(|| variable("PEAT_CONTEXT")) {
+            Some(name) => named_context(environment, name, given.as_deref())?,
+            // Inside a node's container, the node's own variables specify how to reach it.
+            None if given.is_none() && bind.or_else(|| variable("PEAT_TLS_CERT")).is_some() => None,
+            None => current_context(environment, given.as_deref())?,
+        };
+        let (urls, local_certificate) = match given.or_else(|| Some(saved.as_ref()?.urls.clone())) {
+            Some(urls) => (urls, None),
+            None => {
+                let certificate = named_file("PEAT_TLS_CERT")?;
+                (vec![local_url(bind, certificate.is_some())], certificate)
+            }
+        };
+        let saved = saved.unwrap_or_default();
         let token = match (self.token, self.token_file, variable("PEAT_ADMIN_TOKEN")) {
             (Some(token), ..) => Some(parse_token(&token)?),
             (None, Some(file), _) => Some(read_token(environment, &file)?),
@@ -101,7 +116,7 @@ impl Connection {
         };
         let ca = match self.ca {
             Some(file) => Some(file),
-            None => named_file("PEAT_CA")?,
+            None => named_file("PEAT_CA")?.or(saved.ca),
         };
         let tls = match (ca, local_certificate) {
             (None, Some(file)) => trust::pinned(read_ca_bundle(&file)?),
@@ -111,10 +126,54 @@ impl Connection {
             .audit_reason(self.audit_reason)
             .retries(self.retries)
             .build()?;
-        let token = token.or_else(|| StoredSessions::read(environment).token(client.urls()));
+        let has_saved_token = saved.token.is_some();
+        let token = token
+            .or_else(|| saved.token.as_deref().map(Secret::new))
+            .or_else(|| StoredSessions::read(environment).token(client.urls()));
         let client = client.with_token(token.as_ref().map(Secret::expose));
-        Ok(Context { client, format: self.output })
+        Ok(Context { client, format: self.output, default_org: saved.org, has_saved_token })
     }
+}
+
+/// Returns the context that the user named, unless other URLs are `given`: nothing in it is meant for them.
+fn named_context(
+    environment: &dyn Environment,
+    name: &str,
+    given: Option<&[String]>,
+) -> Result<Option<SavedContext>, Error> {
+    let context = Contexts::read(environment)?.get(name).map_err(Error::Usage)?.clone();
+    if given.is_some_and(|urls| !context.covers(urls)) {
+        eprintln!(
+            "warning: ignoring the context {name:?}, because --url or PEAT_URL specifies another URL"
+        );
+        return Ok(None);
+    }
+    Ok(Some(context))
+}
+
+/// Returns the current context, unless other URLs are `given`.
+fn current_context(
+    environment: &dyn Environment,
+    given: Option<&[String]>,
+) -> Result<Option<SavedContext>, Error> {
+    let all = match Contexts::read(environment) {
+        // The command may have nothing to do with any context.
+        Err(error) if given.is_some() => {
+            eprintln!("warning: {error}");
+            return Ok(None);
+        }
+        read => read?,
+    };
+    let current =
+        all.current.as_deref().map(|name| all.get(name)).transpose().map_err(Error::Usage)?;
+    Ok(current.filter(|context| given.is_none_or(|urls| context.covers(urls))).cloned())
+}
+
+/// Splits a list of URLs as users write it.
+pub(crate) fn split_urls(text: &str) -> Vec<String> {
+    let urls =
+        unquoted(text).split([',', ';', ' ', '\n']).map(|url| unquoted(trim(url)).to_owned());
+    urls.filter(|url| !url.is_empty()).collect()
 }
 
 /// Returns a builder with these TLS settings and the process's proxy settings.
@@ -152,7 +211,7 @@ fn read_token(environment: &dyn Environment, file: &Path) -> Result<Secret, Erro
 }
 
 /// Returns the first token. The gateway's token file may list several, one per line, and all are valid.
-fn parse_token(text: &str) -> Result<Secret, Error> {
+pub(crate) fn parse_token(text: &str) -> Result<Secret, Error> {
     let tokens = Secret::parse(text);
     let tokens = tokens.map_err(|why| Error::Usage(format!("the token is {why}")))?;
     Ok(Secret::new(tokens.first()))

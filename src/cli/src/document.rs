@@ -12,16 +12,17 @@ use peat_gateway_client::{Request, requests};
 use peat_gateway_config::Process;
 
 use super::fields::{columns, field};
+use super::names::FormationArgument;
 use super::newest::Pages;
 use super::output::{Column, Format};
-use super::{Connection, Failure, output};
+use super::{Connection, Exit, Failure, output};
 
 /// Arguments of `document`.
 #[derive(Args, Debug)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Organization ID
+    /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -49,10 +50,8 @@ enum Verb {
     Fields(Version),
     /// List a document's changes, newest first
     Changes {
-        /// Formation ID
-        app: String,
-        /// Document key
-        document: String,
+        #[command(flatten)]
+        target: Target,
         /// Maximum number of changes to list
         #[arg(short = 'n', long, default_value_t = 50)]
         lines: usize,
@@ -61,8 +60,8 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct Selection {
-    /// Formation ID
-    app: String,
+    #[command(flatten)]
+    app: FormationArgument,
     /// Only this collection
     #[arg(long, value_name = "NAME")]
     collection: Option<String>,
@@ -75,11 +74,37 @@ struct Selection {
 }
 
 #[derive(Args, Debug)]
-struct Version {
-    /// Formation ID
-    app: String,
+struct Target {
+    /// Formation ID; omit it if you pass --formation
+    #[arg(value_name = "FORMATION")]
+    first: Option<String>,
     /// Document key, such as `units:alpha-1`
-    document: String,
+    #[arg(value_name = "DOCUMENT")]
+    second: Option<String>,
+    /// Formation ID, instead of the argument
+    #[arg(long)]
+    formation: Option<String>,
+}
+
+impl Target {
+    /// Returns the formation and the key. clap assigns arguments from the left, so the key may be in either field.
+    fn ids(self) -> Result<(String, String), Failure> {
+        match (self.formation, self.first, self.second) {
+            (Some(formation), Some(key), None) | (None, Some(formation), Some(key)) => {
+                Ok((formation, key))
+            }
+            _ => Err(Failure::new(
+                Exit::Usage,
+                "specify a document: FORMATION DOCUMENT, or --formation FORMATION DOCUMENT",
+            )),
+        }
+    }
+}
+
+#[derive(Args, Debug)]
+struct Version {
+    #[command(flatten)]
+    target: Target,
     /// Show the content as stored in the mesh, even if it is JSON text in a single field
     #[arg(long)]
     stored: bool,
@@ -125,11 +150,11 @@ const CHANGE_COLUMNS: &[Column] = columns! { DocumentChange:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let (client, org) = (&context.client, super::required_org(arguments.org.as_deref())?);
+    let (client, org) = (&context.client, &*context.org(arguments.org).await?);
     let text = match arguments.verb {
         Verb::List { selection, newest_first, lines } => {
             let list =
-                requests::list_documents(org, &selection.app).query(&selection.query()).query(
+                requests::list_documents(org, selection.app.id()).query(&selection.query()).query(
                     &DocumentOrderQuery { order: newest_first.then_some(DocumentOrder::Newest) },
                 );
             let page = |limit, cursor| list.clone().query(&PageQuery { limit, cursor });
@@ -138,7 +163,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             context.rows(COLUMNS, &pages.into_rows())
         }
         Verb::Count(selection) => {
-            let request = requests::count_documents(org, &selection.app).query(&selection.query());
+            let request =
+                requests::count_documents(org, selection.app.id()).query(&selection.query());
             let counts = client.send(request).await?.into_json();
             match (context.format, field!(DocumentCounts: collections).json(&counts).as_array()) {
                 (Format::Table, Some(rows)) => context.rows(COUNT_COLUMNS, rows),
@@ -146,10 +172,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
         }
         Verb::Get(version) => {
-            format!("{:#}\n", client.send(version.request(org, false)).await?.exact())
+            format!("{:#}\n", client.send(version.request(org, false)?).await?.exact())
         }
         Verb::Fields(version) => {
-            let response = client.send(version.request(org, true)).await?;
+            let response = client.send(version.request(org, true)?).await?;
             let document = response.json();
             if field!(DocumentView: fields_cut).decode(document).flatten() == Some(true) {
                 eprintln!("the field list is truncated; `document get` shows the full content");
@@ -160,11 +186,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 (Format::Json, _) => format!("{:#}\n", response.exact()),
             }
         }
-        Verb::Changes { app, document, lines } => {
+        Verb::Changes { target, lines } => {
+            let (app, document) = target.ids()?;
             let list = requests::list_document_changes(org, app, document);
             let page = |limit, before| list.clone().query(&DocumentChangesQuery { before, limit });
             let pages =
                 Pages::fetch(client, lines, field!(DocumentChangesQuery: before), page).await?;
+            let oldest = pages.end().and_then(|one| field!(DocumentChange: number).decode(one));
+            if let Some(number @ 2..) = oldest {
+                eprintln!(
+                    "the history is kept from change {number}; the organization's history retention has removed \
+                     earlier changes"
+                );
+            }
             match context.format {
                 Format::Table => context.rows(CHANGE_COLUMNS, &pages.into_rows()),
                 Format::Json => format!("{:#}\n", pages.exact()),
@@ -182,11 +216,12 @@ impl Selection {
 }
 
 impl Version {
-    fn request(self, org: &str, with_fields: bool) -> Request<DocumentView> {
-        requests::get_document(org, self.app, self.document).query(&DocumentQuery {
+    fn request(self, org: &str, with_fields: bool) -> Result<Request<DocumentView>, Failure> {
+        let (app, document) = self.target.ids()?;
+        Ok(requests::get_document(org, app, document).query(&DocumentQuery {
             form: self.stored.then_some(DocumentForm::Stored),
             heads: self.heads,
             fields: with_fields.then_some(true),
-        })
+        }))
     }
 }

@@ -11,7 +11,7 @@ use peat_gateway_api_types::{
     Access, CredentialsView, EnrollmentBody, FormationBody, FormationPatch, FormationView,
     PeerView, Policy, SecretText,
 };
-use peat_gateway_client::requests;
+use peat_gateway_client::{Error, requests};
 use peat_gateway_cluster::saved_text::decode;
 use peat_gateway_config::{Process, path_argument};
 use serde_json::json;
@@ -20,6 +20,7 @@ use zeroize::Zeroizing;
 use super::confirm::Confirm;
 use super::fields::{columns, field};
 use super::input::one_of;
+use super::names::FormationArgument;
 use super::output::{Column, Format};
 use super::overview::DryRun;
 use super::{Connection, Context, Exit, Failure, amount, completeness, output, peat_node};
@@ -29,7 +30,7 @@ use super::{Connection, Context, Exit, Failure, amount, completeness, output, pe
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Organization ID
+    /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -50,8 +51,8 @@ fn access() -> impl TypedValueParser<Value = Access> {
 
 #[derive(Args, Debug)]
 struct Target {
-    /// Formation ID
-    app: String,
+    #[command(flatten)]
+    app: FormationArgument,
     /// Fail unless the current revision matches
     #[arg(long, value_name = "REVISION")]
     if_match: Option<u64>,
@@ -89,10 +90,10 @@ impl Enrollment {
 
 #[derive(Subcommand, Debug)]
 enum Verb {
-    /// Create a formation with its root of trust
+    /// Create a formation with its root of trust. Its ID has 1-128 letters, digits, '_' and '-', and can't be changed
     Create {
-        /// Formation ID: 1-128 letters, digits, '_' and '-'; can't be changed later
-        app: String,
+        #[command(flatten)]
+        app: FormationArgument,
         /// Enrollment policy, which determines what a device needs to enroll
         #[arg(long, value_parser = policy(), default_value = "controlled")]
         policy: Policy,
@@ -121,8 +122,8 @@ enum Verb {
     List,
     /// Show a formation
     Get {
-        /// Formation ID
-        app: String,
+        #[command(flatten)]
+        app: FormationArgument,
     },
     /// Update a formation; omitted settings are left unchanged
     Update {
@@ -160,22 +161,26 @@ enum Verb {
     /// Show whether content is missing, why, and how to fix it. Without --org, covers all organizations
     Completeness {
         /// Only this formation
+        #[arg(value_name = "FORMATION")]
         app: Option<String>,
+        /// Only this formation, instead of the argument
+        #[arg(long, conflicts_with = "app")]
+        formation: Option<String>,
     },
     /// List the devices that the gateway has seen
     Peers {
-        /// Formation ID
-        app: String,
+        #[command(flatten)]
+        app: FormationArgument,
     },
     /// Print the gateway's endpoint ID in the mesh, for `mesh-node --enroll`
     Gateway {
-        /// Formation ID
-        app: String,
+        #[command(flatten)]
+        app: FormationArgument,
     },
     /// Print the secret credentials that admit a device to the mesh, for `mesh-node --credentials` or peat-node
     Credentials {
-        /// Formation ID
-        app: String,
+        #[command(flatten)]
+        app: FormationArgument,
         #[command(flatten)]
         settings: peat_node::Settings,
     },
@@ -217,25 +222,27 @@ const PEER_COLUMNS: &[Column] = columns! { PeerView:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    if let Verb::Completeness { app } = arguments.verb {
-        return completeness::show(&context, &ScopeQuery { org_id: arguments.org, app_id: app })
-            .await;
+    if let Verb::Completeness { app, formation } = arguments.verb {
+        let app_id = app.or(formation);
+        let org_id = context.org_of(arguments.org, app_id.as_deref()).await?;
+        return completeness::show(&context, &ScopeQuery { org_id, app_id }).await;
     }
-    let org = super::required_org(arguments.org.as_deref())?;
+    let org = &*context.org(arguments.org).await?;
     let request = match arguments.verb {
         Verb::List => return context.list(requests::list_formations(org), COLUMNS).await,
         Verb::Completeness { .. } => {
             unreachable!("handled above, because it needs no organization")
         }
         Verb::Peers { app } => {
-            return context.list(requests::list_peers(org, app), PEER_COLUMNS).await;
+            return context.list(requests::list_peers(org, app.id()), PEER_COLUMNS).await;
         }
-        Verb::Gateway { app } => return gateway_id(&context, org, &app).await,
+        Verb::Gateway { app } => return gateway_id(&context, org, &app.id()).await,
         Verb::Credentials { app, settings } => {
-            return credentials(&context, org, &app, &settings).await;
+            return credentials(&context, org, &app.id(), &settings).await;
         }
         Verb::Delete { target, dry_run, confirm } => {
-            let request = requests::delete_formation(org, target.app).if_match(target.if_match);
+            let request =
+                requests::delete_formation(org, target.app.id()).if_match(target.if_match);
             return dry_run.delete_confirmed(&context, request, &confirm).await;
         }
         Verb::Create {
@@ -252,7 +259,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let shared_key =
                 shared_key_file.as_deref().map(peat_node::read_shared_key).transpose()?;
             let body = FormationBody {
-                app_id: app,
+                app_id: app.id(),
                 enrollment_policy: policy,
                 static_peers: peers,
                 enrollment: enrollment.body(),
@@ -263,10 +270,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             requests::create_formation(org, &body)
         }
-        Verb::Get { app } => requests::get_formation(org, app),
+        Verb::Get { app } => requests::get_formation(org, app.id()),
         Verb::Update { target, policy, peers, enrollment, confirm } => {
             let mesh_access = enrollment.mesh_access;
-            let preview = requests::list_affected_devices(org, &target.app)
+            let preview = requests::list_affected_devices(org, target.app.id())
                 .query(&AffectedDevicesQuery { mesh_access, ..Default::default() });
             let patch = FormationPatch {
                 enrollment_policy: policy,
@@ -275,14 +282,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 disconnect_devices: mesh_access.is_some()
                     && confirm.preview(&context, preview).await?,
             };
-            requests::update_formation(org, target.app, &patch).if_match(target.if_match)
+            requests::update_formation(org, target.app.id(), &patch).if_match(target.if_match)
         }
         Verb::Suspend { target, confirm } => {
-            confirm.preview(&context, requests::list_affected_devices(org, &target.app)).await?;
-            requests::suspend_formation(org, target.app).if_match(target.if_match)
+            confirm
+                .preview(&context, requests::list_affected_devices(org, target.app.id()))
+                .await?;
+            requests::suspend_formation(org, target.app.id()).if_match(target.if_match)
         }
         Verb::Resume(target) => {
-            requests::resume_formation(org, target.app).if_match(target.if_match)
+            requests::resume_formation(org, target.app.id()).if_match(target.if_match)
         }
     };
     let formation = context.client.send(request).await?.into_json();
@@ -294,10 +303,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Prints the gateway's endpoint ID, without the secrets in the same response.
+/// Prints the gateway's endpoint ID.
 async fn gateway_id(context: &Context, org: &str, app: &str) -> Result<(), Failure> {
-    let response = context.client.send(requests::get_mesh_credentials(org, app)).await?;
-    let id = field!(CredentialsView: gateway_id).decode(response.json()).unwrap_or_default();
+    let id = match context.client.call(requests::get_gateway_identity(org, app)).await {
+        // Earlier releases return the ID only with the credentials.
+        Err(Error::Problem { status: 404, .. }) => {
+            context.check_formation(org, app).await?;
+            context.client.call(requests::get_mesh_credentials(org, app)).await?.gateway_id
+        }
+        identity => identity?.gateway_id,
+    };
     let text = match context.format {
         Format::Table => format!("{id}\n"),
         Format::Json => output::json(&json!({"gateway_id": id})),

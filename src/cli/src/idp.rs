@@ -48,7 +48,7 @@ enum Verb {
 
 #[derive(Args, Debug)]
 struct Named {
-    /// Provider ID
+    /// Provider ID or display name
     id: String,
 }
 
@@ -114,8 +114,15 @@ const URLS: &[Column] = columns! { ProviderView:
 /// Runs the subcommand.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let org = arguments.org;
-    let request = match arguments.verb {
+    let (org, mut verb) = (context.optional_org(arguments.org).await?, arguments.verb);
+    if let Verb::Update(Fields { id, .. })
+    | Verb::Get(Named { id })
+    | Verb::Check(Named { id })
+    | Verb::Delete(Named { id }) = &mut verb
+    {
+        *id = context.provider_id(org.as_deref(), id).await?;
+    }
+    let request = match verb {
         Verb::Create(fields) => {
             let body = ProviderBody {
                 kind: Some(fields.kind()),

@@ -39,6 +39,12 @@ pub(crate) fn from_secret_json<T: DeserializeOwned>(
     })
 }
 
+/// Describes why a JSON file can't be read, and where. Omits the parser's message, which may quote a secret.
+pub(crate) fn json_problem(error: &serde_json::Error) -> String {
+    let what = if error.is_data() { "an unexpected field or value" } else { "invalid JSON" };
+    format!("it has {what} at line {}, column {}", error.line(), error.column())
+}
+
 /// Returns the failure for input that doesn't fit a request body, with the exit code of a body that the gateway rejects.
 pub(crate) fn invalid(message: impl Into<String>) -> Failure {
     Failure::new(Exit::Refused, message)

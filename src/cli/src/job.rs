@@ -77,7 +77,7 @@ const COLUMNS: &[Column] = columns! { JobView:
 /// The gateway rejects a request or is unreachable, or an awaited job doesn't succeed.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let org_id = arguments.org;
+    let org_id = context.optional_org(arguments.org).await?;
     let (request, wait) = match arguments.verb {
         Verb::List => {
             return context.list(requests::list_jobs().query(&JobsQuery { org_id }), COLUMNS).await;
@@ -116,5 +116,5 @@ pub(crate) fn check_succeeded(job: &Value) -> Result<(), Failure> {
     if state.decode(job) == Some(JobState::Done) {
         return Ok(());
     }
-    Err(Failure::new(Exit::Failed, format!("job {id} finished in state {}", state.json(job))))
+    Err(Failure::new(Exit::Failed, format!("job {id} finished in state {}", state.text(job))))
 }

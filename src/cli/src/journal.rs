@@ -19,13 +19,15 @@ use super::{Connection, Context, Failure, output};
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(300);
 /// Maximum number of events per request.
 const PAGE_EVENTS: usize = 500;
+/// Number of the latest events that are searched for a formation's, unless `--lines` is larger. Older ones need `--after`.
+const SEARCHED_EVENTS: u64 = 10_000;
 
 /// Arguments of `journal`.
 #[derive(Args, Debug)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Organization ID
+    /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -45,6 +47,9 @@ enum Verb {
         /// Number of recent events to print
         #[arg(short = 'n', long, default_value_t = 10, conflicts_with = "after")]
         lines: u64,
+        /// Only this formation's changes
+        #[arg(long)]
+        formation: Option<String>,
     },
 }
 
@@ -62,18 +67,24 @@ const COLUMNS: &[Column] = columns! { EventView:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let org = super::required_org(arguments.org.as_deref())?;
-    let Verb::Tail { follow, after, lines } = arguments.verb;
-    let mut after = match after {
-        Some(after) => after,
-        None => newest(&context, org).await?.saturating_sub(lines),
+    let org = &*context.org(arguments.org).await?;
+    let Verb::Tail { follow, after, lines, formation } = arguments.verb;
+    if let Some(formation) = &formation {
+        context.check_formation(org, formation).await?;
+    }
+    let mut after = match (after, &formation) {
+        (Some(after), _) => after,
+        (None, Some(formation)) => start_of_latest(&context, (org, formation), lines).await?,
+        (None, None) => newest(&context, org).await?.saturating_sub(lines),
     };
     while !output::is_closed() {
         let response = page(&context, org, after, PAGE_EVENTS).await?;
         let events = items(response.json());
         for (event, exact) in events.iter().zip(response.exact().into_items()) {
             after = sequence(event).unwrap_or(after);
-            output::write(&line(context.format, event, &exact))?;
+            if formation.as_deref().is_none_or(|formation| is_from(event, formation)) {
+                output::write(&line(context.format, event, &exact))?;
+            }
         }
         if !events.is_empty() {
             continue;
@@ -98,6 +109,32 @@ async fn page(
 
 fn sequence(event: &Value) -> Option<u64> {
     field!(EventView: sequence).decode(event)
+}
+
+fn is_from(event: &Value, formation: &str) -> bool {
+    field!(EventView: app_id).json(event) == formation
+}
+
+/// Returns the sequence number after which a formation's latest `lines` events start.
+async fn start_of_latest(
+    context: &Context,
+    (org, formation): (&str, &str),
+    lines: u64,
+) -> Result<u64, Error> {
+    let end = newest(context, org).await?;
+    let start = end.saturating_sub(SEARCHED_EVENTS.max(lines));
+    let (mut found, mut after) = (Vec::new(), start);
+    while after < end {
+        let response = page(context, org, after, PAGE_EVENTS).await?;
+        let events = items(response.json());
+        found.extend(events.iter().filter(|event| is_from(event, formation)).filter_map(sequence));
+        after = events.last().and_then(sequence).unwrap_or(end);
+    }
+    if start > 0 && (found.len() as u64) < lines {
+        eprintln!("searched only the events after {start}; use --after for earlier ones");
+    }
+    let first = found.iter().rev().take(usize::try_from(lines).unwrap_or(usize::MAX)).next_back();
+    Ok(first.map_or(after, |first| first.saturating_sub(1)))
 }
 
 /// Returns the latest event's sequence number, or 0 if there are no events.
@@ -125,7 +162,7 @@ fn line(format: Format, event: &Value, exact: &ExactJson) -> String {
         Format::Json => format!("{exact}\n"),
         Format::Table => {
             let cells: Vec<String> =
-                COLUMNS.iter().map(|(_, pointer)| output::cell(event.pointer(pointer))).collect();
+                COLUMNS.iter().map(|(_, pointer)| output::table_cell(event, pointer)).collect();
             format!("{}\n", cells.join("  "))
         }
     }

@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::fields::{columns, field};
 use super::output::{Column, Format};
 use super::progress::ProgressMeter;
+use super::words::counted;
 use super::{Connection, Context, Exit, Failure, exit_of, output};
 
 /// Polling interval for rewrap progress.
@@ -117,9 +118,10 @@ pub(super) async fn migrate(arguments: MigrateArguments) -> Result<(), Failure> 
     let done = remaining.remove(&keys.configured).unwrap_or(0);
     let (total, configured) =
         (remaining.values().sum::<u64>(), replace_invisible(&keys.configured));
-    let mut text = format!("{total} secrets would be rewrapped with {configured}\n");
+    let total = counted(total, "secret", "secrets");
+    let mut text = format!("{total} would be rewrapped with {configured}\n");
     for (key, count) in &remaining {
-        text.push_str(&format!("  {count} are encrypted with {key}\n"));
+        text.push_str(&format!("  {count} encrypted with {key}\n"));
     }
     text.push_str(&format!("{done} are already encrypted with it\n"));
     Ok(output::write(&text)?)
@@ -156,8 +158,10 @@ async fn start(
     context.print_record(REWRAP, &rewrap)?;
     match field!(RewrapView: failed).decode(&rewrap) {
         Some(failed) if failed > 0 => {
-            let message =
-                format!("{failed} secrets could not be rewrapped and still need their old key");
+            let message = format!(
+                "{} could not be rewrapped; keep the old key",
+                counted(failed, "secret", "secrets")
+            );
             Err(Failure::new(Exit::Failed, message))
         }
         _ => Ok(()),

@@ -8,6 +8,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 
 use super::amount::{format_duration, format_timestamp};
+use super::words;
 
 /// Output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -143,7 +144,7 @@ fn field_cell(record: &Value, pointer: &str) -> String {
     match value.and_then(Value::as_u64) {
         Some(ms) if TIMESTAMP_FIELDS.contains(&name) => format_timestamp(ms),
         Some(ms) if name == "certificate_validity_ms" => format_duration(ms),
-        _ => full_cell(value),
+        _ => replace_invisible(&words::of_field(name, value.unwrap_or(&Value::Null))),
     }
 }
 
@@ -153,7 +154,7 @@ pub fn cell(value: Option<&Value>) -> String {
 }
 
 /// Never truncates IDs that have an organization prefix, because users copy them into the next command.
-fn table_cell(row: &Value, pointer: &str) -> String {
+pub(crate) fn table_cell(row: &Value, pointer: &str) -> String {
     let text = field_cell(row, pointer);
     if ["/api_token_id", "/binding_id", "/session_id"].contains(&pointer) {
         text
@@ -171,12 +172,7 @@ fn truncate(text: String) -> String {
 
 /// Renders one value in full. Replaces control and invisible characters, which must not reach a terminal.
 pub(crate) fn full_cell(value: Option<&Value>) -> String {
-    let text = match value {
-        None | Some(Value::Null) => "-".to_owned(),
-        Some(Value::String(text)) => text.clone(),
-        Some(other) => other.to_string(),
-    };
-    replace_invisible(&text)
+    replace_invisible(&words::of(value.unwrap_or(&Value::Null)))
 }
 
 #[cfg(test)]

@@ -69,8 +69,8 @@ pub(super) async fn search(arguments: SearchArguments) -> Result<(), Failure> {
 /// Prints each message as a line of JSON, until stdout is closed or the node closes the stream.
 pub(super) async fn watch(arguments: WatchArguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let query =
-        WatchQuery { topics: Some(Topics(arguments.topics)), org_id: arguments.org, after: None };
+    let org_id = context.optional_org(arguments.org).await?;
+    let query = WatchQuery { topics: Some(Topics(arguments.topics)), org_id, after: None };
     let mut stream = context.client.stream(requests::watch().query(&query)).await?;
     let mut pending = Vec::new();
     while !output::is_closed() {

@@ -139,25 +139,28 @@ fn render_survey(format: Format, survey: &RecoveryPreview) -> String {
 fn losses(survey: &RecoveryPreview) -> String {
     let discarded = survey.pending.iter().filter(|entry| !entry.kept).count();
     let risky = survey.pending.iter().filter(|entry| entry.kept && !entry.committed).count();
+    let entries = |count| crate::words::counted(count, "entry", "entries");
     let mut text = String::from(
         "Data that only other nodes have will be lost. This may include the last acknowledged writes.\n",
     );
     if survey.lost_entries > 0 {
         text.push_str(&format!(
-            "This disk has lost {} entries that it had acknowledged as durable. Recover another node if possible.\n",
-            survey.lost_entries
+            "This disk has lost {} that it had acknowledged as durable. Recover another node if possible.\n",
+            entries(survey.lost_entries)
         ));
     }
     if discarded > 0 {
         text.push_str(&format!(
-            "{discarded} entries will be discarded. This node doesn't know whether they reached a quorum, so some \
+            "{} will be discarded. This node doesn't know whether they reached a quorum, so some \
              may have\nbeen acknowledged. --keep-unconfirmed-entries keeps them all, including those that \
-             never were.\n"
+             never were.\n",
+            entries(discarded as u64)
         ));
     }
     if risky > 0 {
         text.push_str(&format!(
-            "{risky} entries will be kept although they may never have been acknowledged.\n"
+            "{} that may never have been acknowledged will be kept.\n",
+            entries(risky as u64)
         ));
     }
     text

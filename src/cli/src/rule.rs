@@ -11,9 +11,10 @@ use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use serde_json::{Map, Value};
 
-use super::fields::{columns, field};
+use super::fields::{columns, field, items};
 use super::grant::Grant;
 use super::input::from_json;
+use super::names::FormationArgument;
 use super::output::{Column, Format};
 use super::{Connection, Exit, Failure, credential_files, output};
 
@@ -22,7 +23,7 @@ use super::{Connection, Exit, Failure, credential_files, output};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Organization ID
+    /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -34,22 +35,26 @@ enum Verb {
     /// Add a rule
     Create(RuleOptions),
     /// List rules in evaluation order
-    List,
+    List {
+        /// Only the rules that apply to this formation
+        #[arg(long)]
+        formation: Option<String>,
+    },
     /// Show a rule
     Get {
-        /// Rule ID
+        /// Rule ID or label
         rule: String,
     },
     /// Replace a rule entirely; omitted options are reset to their defaults
     Replace {
-        /// Rule ID
+        /// Rule ID or label
         rule: String,
         #[command(flatten)]
         options: RuleOptions,
     },
     /// Delete a rule. Devices that it admitted are not affected
     Delete {
-        /// Rule ID
+        /// Rule ID or label
         rule: String,
     },
     /// Evaluate each rule against a credential or raw claims, without enrolling a device
@@ -73,7 +78,7 @@ struct RuleOptions {
     #[arg(long)]
     priority: Option<u32>,
     /// Limit the rule to one formation
-    #[arg(long, value_name = "APP")]
+    #[arg(long, value_name = "FORMATION")]
     formation: Option<String>,
     /// Limit the rule to credentials from one provider
     #[arg(long, value_name = "ID")]
@@ -112,8 +117,8 @@ impl RuleOptions {
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("proof").required(true)))]
 struct SimulationInput {
-    /// Formation that the device would enroll in
-    formation: String,
+    #[command(flatten)]
+    formation: FormationArgument,
     /// Raw claims as JSON
     #[arg(long, value_name = "JSON", value_parser = object, group = "proof")]
     claims: Option<Claims>,
@@ -135,7 +140,7 @@ impl SimulationInput {
     fn body(self) -> Result<SimulationBody, Failure> {
         let token = self.provider_token.as_deref().map(credential_files::text).transpose()?;
         Ok(SimulationBody {
-            app_id: self.formation,
+            app_id: self.formation.id(),
             idp_id: self.provider,
             claims: self.claims,
             token: token.as_deref().cloned(),
@@ -195,13 +200,32 @@ const DECISION_COLUMNS: &[Column] = columns! { SimulationView:
 /// [`Exit::Failed`].
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let org = super::required_org(arguments.org.as_deref())?;
+    let org = &*context.org(arguments.org).await?;
     let request = match arguments.verb {
         Verb::Create(options) => requests::create_rule(org, &options.body()?),
-        Verb::Get { rule } => requests::get_rule(org, rule),
-        Verb::Replace { rule, options } => requests::replace_rule(org, rule, &options.body()?),
-        Verb::Delete { rule } => return context.execute(requests::delete_rule(org, rule)).await,
-        Verb::List => return context.list(requests::list_rules(org), COLUMNS).await,
+        Verb::Get { rule } => requests::get_rule(org, context.rule_id(org, &rule).await?),
+        Verb::Replace { rule, options } => {
+            requests::replace_rule(org, context.rule_id(org, &rule).await?, &options.body()?)
+        }
+        Verb::Delete { rule } => {
+            return context
+                .execute(requests::delete_rule(org, context.rule_id(org, &rule).await?))
+                .await;
+        }
+        Verb::List { formation } => {
+            let mut rules =
+                items(context.client.list(requests::list_rules(org)).await?.json()).to_vec();
+            if let Some(formation) = formation {
+                context.check_formation(org, &formation).await?;
+                rules.retain(|rule| {
+                    field!(RuleView: app_id)
+                        .decode(rule)
+                        .flatten()
+                        .is_none_or(|only| only == formation)
+                });
+            }
+            return context.print_rows(COLUMNS, &rules);
+        }
         Verb::Simulate(input) => {
             let request = requests::simulate_rules(org, &input.body()?);
             let result = context.client.send(request).await?.into_json();

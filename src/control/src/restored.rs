@@ -95,7 +95,7 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     let mut unknown = Vec::new();
     if certificates > 0 {
         unknown.push(format!(
-            "which of {certificates} certificates were revoked after the backup: revoke them again"
+            "which certificates (of {certificates}) were revoked after the backup: revoke them again"
         ));
     }
     if !open.is_empty() {
@@ -109,7 +109,7 @@ fn unknown(snapshot: &Snapshot) -> Result<Vec<String>, Error> {
     }
     if sinks > 0 {
         unknown.push(format!(
-            "which of {sinks} enabled sinks were changed or deleted after the backup, and what they received: \
+            "which enabled sinks (of {sinks}) were changed or deleted after the backup, and what they received: \
              later events may be redelivered"
         ));
     }

@@ -92,6 +92,37 @@ fn former_names_of_commands_and_flags_keep_working() {
 }
 
 #[test]
+fn every_example_parses() {
+    for (comment, line) in examples::all() {
+        assert!(comment.starts_with("# "), "{comment} should describe {line}");
+        // Every second part is in single quotes.
+        let words = line.split('\'').enumerate().flat_map(|(number, part)| match number % 2 {
+            0 => part.split_whitespace().collect(),
+            _ => vec![part],
+        });
+        let key = "ab".repeat(32);
+        let words = words.map(|word| if word.starts_with("\"$") { key.as_str() } else { word });
+        if let Err(error) = Cli::try_parse_from(["peat-gateway"].into_iter().chain(words)) {
+            panic!("{line}: {error}");
+        }
+    }
+}
+
+#[test]
+fn every_command_has_an_example() {
+    let mut pending: Vec<_> = Cli::command().get_subcommands().cloned().collect();
+    // These programs print their own help.
+    pending.retain(|command| {
+        !command.is_hide_set() && !["dev", "bench"].contains(&command.get_name())
+    });
+    while let Some(command) = pending.pop() {
+        let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        assert!(help.starts_with("Examples:"), "add `{}` to examples.txt", command.get_name());
+        pending.extend(command.get_subcommands().cloned());
+    }
+}
+
+#[test]
 fn lists_take_commas() {
     let line =
         "peat-gateway sink create --org a --file f --formation x,y --collection u,v --collection w";
@@ -105,6 +136,8 @@ fn lists_take_commas() {
 fn wrong_arguments_are_usage_errors() {
     for (line, kind) in [
         ("peat-gateway server", ErrorKind::InvalidSubcommand),
+        ("peat-gateway formation get --org a", ErrorKind::MissingRequiredArgument),
+        ("peat-gateway formation get a --formation b", ErrorKind::ArgumentConflict),
         ("peat-gateway org get", ErrorKind::MissingRequiredArgument),
         (
             "peat-gateway sink create --org a --file x --webhook http://h",

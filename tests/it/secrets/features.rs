@@ -114,6 +114,9 @@ impl RecordedCluster {
         let secret = token.rsplit('_').next().expect("the token's last part");
         let canary = Canary::unstored("an enrollment token", secret);
         self.canaries.push(canary.shown_by(&["token create"]));
+        // The string is encoded, so a search for the token's secret wouldn't find it.
+        let join = Canary::unstored("a join string", string(&created["join"]));
+        self.canaries.push(join.shown_by(&["token create"]));
         self.ids.push(("token_id", string(&created["token_id"])));
         self.file("token", &token);
         let device = Device::new("drone");
@@ -248,6 +251,8 @@ impl RecordedCluster {
         let documents = any.read("/orgs/acme/formations/field/documents").await;
         self.ids.push(("document_id", string(&documents[0]["doc_id"])));
         self.ids.push(("name", "state-event.json".to_owned()));
+        let bundle = self.run_ok("support-bundle -").await;
+        assert!(bundle["nodes"].to_string().contains("[redacted]"), "{}", bundle["missing"]);
         let listed = any.read("/openapi.json").await;
         let listed = listed["paths"].as_object().expect("paths").iter();
         let read = listed.filter(|(path, methods)| {

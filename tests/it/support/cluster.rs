@@ -438,5 +438,7 @@ fn wrapped_command(wrapper: &[String], binary: &Path) -> Command {
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("PEAT_")) {
         command.env_remove(name);
     }
+    // Keeps the contexts and sessions of whoever runs the tests out of reach. Nothing can be created under this path.
+    command.env("XDG_CONFIG_HOME", "/dev/null").env("XDG_STATE_HOME", "/dev/null");
     command
 }

@@ -34,7 +34,7 @@ pub enum Verb {
     List,
     /// Rotate an API token's secret and print the new secret
     Rotate {
-        /// Token ID, as shown by `api-token list`
+        /// Token ID or name, as shown by `api-token list`
         id: String,
         /// How long the old secret remains valid, such as 10m or 0s; defaults to 1 hour
         #[arg(long, value_name = "TIME", value_parser = amount::milliseconds)]
@@ -45,7 +45,7 @@ pub enum Verb {
     },
     /// Delete an API token
     Delete {
-        /// Token ID, as shown by `api-token list`
+        /// Token ID or name, as shown by `api-token list`
         id: String,
     },
 }
@@ -65,26 +65,31 @@ pub(crate) async fn run(
     Arguments { connection, org, verb }: Arguments<Verb>,
 ) -> Result<(), Failure> {
     let context = connection.connect(&Process)?;
+    let org = context.optional_org(org).await?;
     let request = match verb {
         Verb::Create { name, role, formation, networks, valid_for } => {
             requests::create_api_token(&ApiTokenBody {
                 name,
                 role,
-                org_id: org,
+                org_id: context.org_of(org, formation.as_deref()).await?,
                 app_id: formation,
                 networks: Some(networks),
                 valid_for_ms: valid_for,
             })
         }
         Verb::Rotate { id, overlap, valid_for } => requests::rotate_api_token(
-            id,
+            context.api_token_id(org, &id).await?,
             &ApiTokenRotation { overlap_ms: overlap, valid_for_ms: valid_for },
         ),
         Verb::List => {
             let request = requests::list_api_tokens().query(&OwnerQuery { org_id: org });
             return context.list(request, COLUMNS).await;
         }
-        Verb::Delete { id } => return context.execute(requests::delete_api_token(id)).await,
+        Verb::Delete { id } => {
+            return context
+                .execute(requests::delete_api_token(context.api_token_id(org, &id).await?))
+                .await;
+        }
     };
     let token = context.client.send(request).await?.into_json();
     let text = match (context.format, field!(ApiTokenView: secret).decode(&token).flatten()) {

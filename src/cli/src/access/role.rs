@@ -42,7 +42,7 @@ pub enum Verb {
     /// Revoke a role
     #[command(alias = "withdraw")]
     Revoke {
-        /// Binding ID, as shown by `role bindings`
+        /// Binding ID as shown by `role bindings`, or the name of a user or group that has one binding
         binding: String,
     },
     /// Check whether a user has a permission, and why; fails if access is denied
@@ -88,6 +88,7 @@ pub(crate) async fn run(
     Arguments { connection, org, verb }: Arguments<Verb>,
 ) -> Result<(), Failure> {
     let context = connection.connect(&Process)?;
+    let org = context.optional_org(org).await?;
     match verb {
         Verb::List => context.list(requests::list_roles(), ROLES).await,
         Verb::Bindings => {
@@ -100,20 +101,24 @@ pub(crate) async fn run(
             let body = BindingBody {
                 subject: BindingSubject { kind, provider, name },
                 role,
-                org_id: org,
+                org_id: context.org_of(org, formation.as_deref()).await?,
                 app_id: formation,
                 dry_run: Some(dry_run),
             };
             context.show(requests::create_binding(&body), &[BINDINGS, PERMISSIONS].concat()).await
         }
-        Verb::Revoke { binding } => context.execute(requests::delete_binding(binding)).await,
+        Verb::Revoke { binding } => {
+            context
+                .execute(requests::delete_binding(context.binding_id(org, &binding).await?))
+                .await
+        }
         Verb::Try { name, permission, provider, groups, formation } => {
             let body = AccessQuestion {
                 provider,
                 name,
                 groups,
                 permission,
-                org_id: org,
+                org_id: context.org_of(org, formation.as_deref()).await?,
                 app_id: formation,
             };
             let verdict = context.client.send(requests::check_access(&body)).await?;

@@ -23,7 +23,7 @@ pub enum Verb {
     },
     /// Revoke a session on all nodes
     End {
-        /// Session ID, as shown by `session list`
+        /// Session ID as shown by `session list`, or the name of a user who has one session
         id: String,
     },
 }
@@ -53,6 +53,7 @@ pub(crate) async fn run(
     Arguments { connection, org, verb }: Arguments<Verb>,
 ) -> Result<(), Failure> {
     let context = connection.connect(&Process)?;
+    let org = context.optional_org(org).await?;
     match verb {
         Verb::Show => {
             let session = context.client.send(requests::get_session()).await?.into_json();
@@ -69,6 +70,8 @@ pub(crate) async fn run(
                 .query(&MineQuery { mine: Some(mine) });
             context.list(request, SESSIONS).await
         }
-        Verb::End { id } => context.execute(requests::end_session(id)).await,
+        Verb::End { id } => {
+            context.execute(requests::end_session(context.session_id(org, &id).await?)).await
+        }
     }
 }

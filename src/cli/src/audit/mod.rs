@@ -42,7 +42,7 @@ enum Verb {
         /// Node ID of the device
         node: String,
         /// Formation of the device
-        #[arg(long, value_name = "APP")]
+        #[arg(long, value_name = "FORMATION")]
         formation: String,
     },
     /// List rejected requests from an organization's devices, newest first; these are stored in the cluster's chain
@@ -90,13 +90,24 @@ const ADMISSION_COLUMNS: &[Column] = columns! { DeviceAdmission:
 /// # Errors
 /// The gateway rejects a request or is unreachable, or the chain is broken.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let org = arguments.org.as_deref();
     if let Verb::Verify(files) = &arguments.verb
         && files.are_specified()
     {
-        return files.verify(org, arguments.connection.format());
+        return files.verify(arguments.org.as_deref(), arguments.connection.format());
     }
     let context = arguments.connection.connect(&Process)?;
+    let formation = match &arguments.verb {
+        Verb::List(list) => list.conditions.formation(),
+        Verb::Count(count) => count.conditions.formation(),
+        Verb::Export(export) => export.conditions.formation(),
+        _ => None,
+    };
+    let org = context.org_of(arguments.org, formation).await?;
+    let org = match arguments.verb {
+        Verb::RejectedDevices(_) | Verb::Device { .. } => Some(context.org(org).await?),
+        _ => org,
+    };
+    let org = org.as_deref();
     let request = match arguments.verb {
         Verb::List(list) => {
             let request = org.map_or_else(requests::get_cluster_audit, requests::get_audit);

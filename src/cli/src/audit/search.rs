@@ -35,9 +35,9 @@ pub(super) const ENTRY_COLUMNS: &[Column] = columns! { AuditEntryView:
 const LISTED_COLUMNS: usize = 10;
 
 #[derive(Args, Debug)]
-struct Conditions {
+pub(super) struct Conditions {
     /// Only entries for this formation and its certificates, tokens and documents
-    #[arg(long = "formation", value_name = "APP")]
+    #[arg(long = "formation", value_name = "FORMATION")]
     app_id: Option<String>,
     /// Only entries whose caller name contains this text
     #[arg(long, value_name = "NAME")]
@@ -71,7 +71,7 @@ struct Conditions {
 #[derive(Args, Debug)]
 pub(super) struct List {
     #[command(flatten)]
-    conditions: Box<Conditions>,
+    pub(super) conditions: Box<Conditions>,
     /// Maximum number of entries to list
     #[arg(short = 'n', long, default_value_t = 50)]
     lines: usize,
@@ -80,13 +80,13 @@ pub(super) struct List {
 #[derive(Args, Debug)]
 pub(super) struct Count {
     #[command(flatten)]
-    conditions: Box<Conditions>,
+    pub(super) conditions: Box<Conditions>,
 }
 
 #[derive(Args, Debug)]
 pub(super) struct Export {
     #[command(flatten)]
-    conditions: Box<Conditions>,
+    pub(super) conditions: Box<Conditions>,
     /// Export format: `jsonl` can be verified; `csv` is for spreadsheets
     #[arg(long, value_parser = export_format(), default_value = "jsonl", ignore_case = true)]
     format: ExportFormat,
@@ -97,6 +97,10 @@ fn export_format() -> impl TypedValueParser<Value = ExportFormat> {
 }
 
 impl Conditions {
+    pub(super) fn formation(&self) -> Option<&str> {
+        self.app_id.as_deref()
+    }
+
     fn query(self, org: Option<&str>) -> Result<AuditSearchQuery, Failure> {
         if self.app_id.is_some() {
             required_org(org)?;

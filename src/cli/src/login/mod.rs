@@ -76,6 +76,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     {
         print_instruction(&format!("Commands use this session only while {name} is not set."));
     }
+    if context.has_saved_token {
+        print_instruction(
+            "Commands use the context's token instead of this session; create a context without one.",
+        );
+    }
     context.print_record(
         COLUMNS,
         &json!({"name": name, "provider": provider, "expires_at": expires_at}),

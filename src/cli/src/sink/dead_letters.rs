@@ -1,6 +1,7 @@
 //! `sink dead-letters`: events that a sink rejected.
 
 use clap::{Args, Subcommand};
+use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::query::DeadLettersQuery;
 use peat_gateway_api_types::{
     Choice, CountView, DiscardBody, LetterView, OpenedLetterView, RedriveBody,
@@ -8,8 +9,8 @@ use peat_gateway_api_types::{
 use peat_gateway_client::requests;
 use peat_gateway_host::clock::unix_ms;
 
-use crate::fields::columns;
-use crate::output::Column;
+use crate::fields::{columns, field};
+use crate::output::{self, Column, Format};
 use crate::{Context, Exit, Failure, amount};
 
 /// Subcommands for a sink's dead letters.
@@ -17,14 +18,14 @@ use crate::{Context, Exit, Failure, amount};
 pub(super) enum Verb {
     /// List a sink's dead letters
     List {
-        /// Sink ID
+        /// Sink ID or name
         sink: String,
         #[command(flatten)]
         filter: DeadLetterFilter,
     },
     /// Show a dead letter with its event
     Show {
-        /// Sink ID
+        /// Sink ID or name
         sink: String,
         /// Journal sequence number of the event
         sequence: u64,
@@ -48,7 +49,7 @@ pub(super) enum Verb {
 #[derive(Args, Debug)]
 pub(super) struct DeadLetterFilter {
     /// Only dead letters from this formation
-    #[arg(long, value_name = "APP")]
+    #[arg(long, value_name = "FORMATION")]
     formation: Option<String>,
     /// Only dead letters for the document with this key
     #[arg(long, value_name = "KEY")]
@@ -63,7 +64,7 @@ pub(super) struct DeadLetterFilter {
 
 #[derive(Args, Debug)]
 pub(super) struct DeadLetterSelection {
-    /// Sink ID
+    /// Sink ID or name
     sink: String,
     /// Journal sequence numbers of the dead letters
     sequences: Vec<u64>,
@@ -88,10 +89,7 @@ const COLUMNS: &[Column] = columns! { LetterView:
 };
 
 /// Additional fields shown for a single dead letter.
-const DETAIL_COLUMNS: &[Column] = columns! { OpenedLetterView:
-    ("HEADERS", answer_headers),
-    ("EVENT", event),
-};
+const DETAIL_COLUMNS: &[Column] = columns! { OpenedLetterView: ("HEADERS", answer_headers) };
 
 const COUNT_COLUMNS: &[Column] = columns! { CountView: ("DEAD LETTERS", letters) };
 
@@ -113,7 +111,16 @@ pub(super) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
         }
         Verb::Show { sink, sequence } => {
             let columns = [COLUMNS, DETAIL_COLUMNS].concat();
-            context.show(requests::get_letter(org, sink, sequence), &columns).await
+            let letter =
+                context.client.send(requests::get_letter(org, sink, sequence)).await?.into_json();
+            let mut text = context.record(&columns, &letter);
+            if context.format == Format::Table {
+                // The event is a JSON document, so it follows the table.
+                let event = output::json(field!(OpenedLetterView: event).json(&letter));
+                text.extend(event.lines().map(|line| format!("\n{}", replace_invisible(line))));
+                text.push('\n');
+            }
+            Ok(output::write(&text)?)
         }
         Verb::Redrive { selection } => {
             let body = RedriveBody { which: selection.choice()?, dry_run: selection.dry_run };
@@ -123,6 +130,16 @@ pub(super) async fn run(context: &Context, org: &str, verb: Verb) -> Result<(), 
             let body =
                 DiscardBody { which: selection.choice()?, reason, dry_run: selection.dry_run };
             context.show(requests::discard_letters(org, selection.sink, &body), COUNT_COLUMNS).await
+        }
+    }
+}
+
+impl Verb {
+    /// Returns the ID or name of the sink.
+    pub(super) fn sink(&mut self) -> &mut String {
+        match self {
+            Self::List { sink, .. } | Self::Show { sink, .. } => sink,
+            Self::Redrive { selection } | Self::Discard { selection, .. } => &mut selection.sink,
         }
     }
 }

@@ -3,9 +3,10 @@
 use peat_gateway_api_types::invisible_chars::replace_invisible;
 use peat_gateway_api_types::{AttemptView, CursorView, RepairView, SinkBody, SinkStatus, SinkView};
 use peat_gateway_client::requests;
+use serde_json::Value;
 
-use crate::fields::{columns, field, items};
-use crate::output::Column;
+use crate::fields::{columns, field};
+use crate::output::{Column, Format};
 use crate::{Context, Exit, Failure};
 
 const CURSOR_COLUMNS: &[Column] = columns! { CursorView:
@@ -54,6 +55,8 @@ const ATTEMPT_COLUMNS: &[Column] = columns! { AttemptView:
     ("DURATION MS", duration_ms),
     ("SEQUENCE", sequence),
     ("EVENTS", events),
+    ("FORMATION", app_id),
+    ("DOCUMENT", document_id),
     ("REQUEST", request),
     ("DELIVERED", delivered),
     ("RESPONSE", answer),
@@ -64,27 +67,30 @@ pub(super) async fn cursor(context: &Context, org: &str, sink: &str) -> Result<(
     context.show(requests::get_cursor(org, sink), CURSOR_COLUMNS).await
 }
 
-/// Shows the state of one sink, or of all.
-pub(super) async fn status(
-    context: &Context,
-    org: &str,
-    sink: Option<&str>,
-) -> Result<(), Failure> {
-    if let Some(sink) = sink {
-        let columns = [OVERVIEW_COLUMNS, DETAIL_COLUMNS].concat();
-        let status = context.client.send(requests::get_sink_status(org, sink)).await?.into_json();
-        context.print_record(&columns, &status)?;
-        // The empty pointer selects the whole item.
-        context.print_details(&[("WARNINGS", "")], field!(SinkStatus: warnings).items(&status))?;
-        return context.print_details(REPAIR_COLUMNS, field!(SinkStatus: repairs).items(&status));
-    }
-    let sinks = context.client.list(requests::list_sinks(org)).await?;
-    let mut all = Vec::new();
-    for sink in items(sinks.json()) {
+/// Shows the state of one sink.
+pub(super) async fn status(context: &Context, org: &str, sink: &str) -> Result<(), Failure> {
+    let columns = [OVERVIEW_COLUMNS, DETAIL_COLUMNS].concat();
+    let status = context.client.send(requests::get_sink_status(org, sink)).await?.into_json();
+    context.print_record(&columns, &status)?;
+    // The empty pointer selects the whole item.
+    context.print_details(&[("WARNINGS", "")], field!(SinkStatus: warnings).items(&status))?;
+    context.print_details(REPAIR_COLUMNS, field!(SinkStatus: repairs).items(&status))
+}
+
+/// Shows the state of each of these sinks.
+pub(super) async fn overview(context: &Context, org: &str, sinks: &[Value]) -> Result<(), Failure> {
+    let (name, mut all) = (field!(SinkView: name), Vec::new());
+    for sink in sinks {
         let id = field!(SinkView: sink_id).decode(sink).unwrap_or_default();
-        all.push(context.client.send(requests::get_sink_status(org, id)).await?.into_json());
+        let mut status = context.client.send(requests::get_sink_status(org, id)).await?.into_json();
+        if context.format == Format::Table {
+            status[name.name()] = name.json(sink).clone();
+        }
+        all.push(status);
     }
-    context.print_rows(&[OVERVIEW_COLUMNS, FIRST_WARNING_COLUMN].concat(), &all)
+    let mut columns = [OVERVIEW_COLUMNS, FIRST_WARNING_COLUMN].concat();
+    columns.insert(1, ("NAME", name.pointer()));
+    context.print_rows(&columns, &all)
 }
 
 /// Lists a sink's most recent delivery attempts.

@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 use super::settings::SinkSettings;
 use crate::credential_files::unusable;
 use crate::fields::field;
-use crate::input::{from_json, from_secret_json, one_of};
+use crate::input::{from_json, from_secret_json, json_problem, one_of};
 use crate::{Exit, Failure};
 
 /// The first line of a NATS .creds file.
@@ -28,7 +28,7 @@ pub(crate) struct Destination {
     #[command(flatten)]
     settings: SinkSettings,
     /// Only events from these comma-separated formations; can be repeated
-    #[arg(long = "formation", value_name = "APP", value_delimiter = ',')]
+    #[arg(long = "formation", value_name = "FORMATION", value_delimiter = ',')]
     formations: Vec<String>,
     /// Only documents in these comma-separated collections; can be repeated
     #[arg(long = "collection", value_name = "NAME", value_delimiter = ',')]
@@ -173,7 +173,7 @@ impl Destination {
         }
         let read = |path: &Path| environment.read_file(path).map_err(|error| unusable(path, error));
         let mut credentials = match &self.credentials_file {
-            Some(path) => parse_credentials(path, trim(&Zeroizing::new(read(path)?)))?,
+            Some(path) => parse_credentials(path, &Zeroizing::new(read(path)?))?,
             None => Credentials::default(),
         };
         for (field, path) in [
@@ -204,11 +204,14 @@ fn stored_setting<T: DeserializeOwned>(stored: &Value) -> Result<Option<T>, Fail
 
 /// Parses the content of `--credentials-file`.
 fn parse_credentials(path: &Path, text: &str) -> Result<Credentials, Failure> {
-    if text.starts_with(CREDS_FILE) {
-        return Ok(Credentials { creds: Some(text.to_owned()), ..Default::default() });
+    if trim(text).starts_with(CREDS_FILE) {
+        return Ok(Credentials { creds: Some(trim(text).to_owned()), ..Default::default() });
     }
-    // The parser's own message might show a part of the secret.
-    let object =
-        serde_json::from_str(text).map_err(|_| unusable(path, "it is not a JSON object"))?;
+    // Leading blank lines are kept, so that line numbers are right.
+    let lines_before = text.lines().take_while(|line| trim(line).is_empty()).count();
+    let text = Zeroizing::new("\n".repeat(lines_before) + trim(text));
+    let object = serde_json::from_str(&text).map_err(|error| {
+        unusable(path, format!("it is not a JSON object: {}", json_problem(&error)))
+    })?;
     from_secret_json("--credentials-file", Value::Object(object))
 }

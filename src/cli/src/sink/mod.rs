@@ -1,6 +1,7 @@
 //! `sink`: manages the sinks that an organization's changes are delivered to.
 
 mod dead_letters;
+mod defaults;
 mod delivery;
 pub(super) mod destination;
 mod settings;
@@ -11,41 +12,28 @@ use clap::{Args, Subcommand};
 use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkBody, SinkView, Start};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
+use serde_json::Value;
 
-use super::fields::{columns, field};
+use super::fields::{columns, field, items};
 use super::input::one_of;
-use super::output::Column;
+use super::output::{Column, Format};
 use super::overview::DryRun;
-use super::{Connection, Failure, amount};
+use super::{Connection, Context, Failure, amount};
 use destination::Destination;
 
-/// Getting-started examples for the help text.
-const FIRST_STEPS: &str = "\
-Set up a webhook:
-  peat-gateway org create acme
-  peat-gateway formation create field --org acme
-  peat-gateway sink create --org acme --webhook https://example.org/in   shows the signing secret, once
-  peat-gateway sink test SINK --org acme                                 sends a test event, shows the response
-  peat-gateway sink status SINK --org acme                               shows the state and its reason
-  peat-gateway sink dead-letters list SINK --org acme                    lists rejected events
-
-Other sinks:
-  peat-gateway sink create --org acme --kafka changes --brokers kafka:9092 --payload state
-  peat-gateway sink create --org acme --redis redis://cache:6379 --stream changes --payload state
-  peat-gateway sink create --org acme --postgres postgres://peat@db/field --from-snapshot
-  peat-gateway sink verify SINK --org acme --repair
-
+/// Follows the examples in the help text.
+const NOTES: &str = "\
 With --payload state (recommended), each event has the whole document instead of what changed.
 
 See docs/operations/sinks.md for a receiver that verifies signatures, and for how events are acknowledged.";
 
 /// Arguments of `sink`.
 #[derive(Args, Debug)]
-#[command(after_help = FIRST_STEPS)]
+#[command(after_help = NOTES)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Organization ID
+    /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -54,7 +42,7 @@ pub struct Arguments {
 
 #[derive(Args, Debug)]
 struct Target {
-    /// Sink ID
+    /// Sink ID or name
     sink: String,
     /// Fail unless the current revision matches
     #[arg(long, value_name = "REVISION")]
@@ -101,10 +89,14 @@ enum Verb {
         test: bool,
     },
     /// List the organization's sinks
-    List,
+    List {
+        /// Only the sinks that receive this formation's events
+        #[arg(long)]
+        formation: Option<String>,
+    },
     /// Show a sink's settings
     Get {
-        /// Sink ID
+        /// Sink ID or name
         sink: String,
     },
     /// Update a sink; omitted settings are left unchanged
@@ -120,7 +112,7 @@ enum Verb {
     Resume(Target),
     /// Show which credentials a sink has and when they were set, but not their values
     Credentials {
-        /// Sink ID
+        /// Sink ID or name
         sink: String,
     },
     /// Delete a sink with its credentials and cursor
@@ -132,27 +124,30 @@ enum Verb {
     },
     /// Show a sink's delivery position
     Cursor {
-        /// Sink ID
+        /// Sink ID or name
         sink: String,
     },
-    /// Show a sink's state, when it changed and why; without an ID, covers all sinks
+    /// Show a sink's state, when it changed and why; without a sink, covers all sinks
     Status {
-        /// Sink ID
+        /// Sink ID or name
         sink: Option<String>,
+        /// Only the sinks that receive this formation's events
+        #[arg(long, conflicts_with = "sink")]
+        formation: Option<String>,
     },
     /// List a sink's last 100 delivery attempts and their responses
     Attempts {
-        /// Sink ID
+        /// Sink ID or name
         sink: String,
     },
     /// Send a test event to a sink and show the response
     Test {
-        /// Sink ID
+        /// Sink ID or name
         sink: String,
     },
     /// Compare a sink's destination with the gateway, document by document; fails if they differ
     Verify {
-        /// Sink ID
+        /// Sink ID or name
         sink: String,
         /// Deliver the documents that differ again, and delete those that the gateway doesn't have
         #[arg(long)]
@@ -170,19 +165,44 @@ enum Verb {
     DeadLetters(dead_letters::Verb),
 }
 
+impl Verb {
+    /// Returns the ID or name of the sink that the subcommand applies to.
+    fn sink(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Create { .. } | Self::List { .. } => None,
+            Self::Status { sink, .. } => sink.as_mut(),
+            Self::Get { sink }
+            | Self::Credentials { sink }
+            | Self::Cursor { sink }
+            | Self::Attempts { sink }
+            | Self::Test { sink }
+            | Self::Verify { sink, .. } => Some(sink),
+            Self::Update { target, .. }
+            | Self::Pause(target)
+            | Self::Resume(target)
+            | Self::Delete { target, .. }
+            | Self::Seek { target, .. } => Some(&mut target.sink),
+            Self::DeadLetters(verb) => Some(verb.sink()),
+        }
+    }
+}
+
 const COLUMNS: &[Column] = columns! { SinkView:
     ("SINK", sink_id),
+    ("NAME", name),
     ("DESTINATION", sink_type),
     ("ENABLED", enabled),
     ("FILTER", filter),
     ("CREATED", created_at),
     ("REVISION", revision),
-    ("NAME", name),
     ("PAYLOAD", payload),
 };
 
 /// Additional fields shown for a single sink.
 const DETAIL_COLUMNS: &[Column] = columns! { SinkView:
+    ("ORDER", order),
+    ("ATTEMPTS MAX", attempts_max),
+    ("UNWRAP VALUE", unwrap_value),
     ("DROPPED FIELDS", redact?.drop),
     ("HASHED FIELDS", redact?.hash),
 };
@@ -198,17 +218,28 @@ const CREDENTIAL_COLUMNS: &[Column] = columns! { CredentialNames:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let org = super::required_org(arguments.org.as_deref())?;
-    let request = match arguments.verb {
+    let org = &*context.org(arguments.org).await?;
+    let mut verb = arguments.verb;
+    if let Some(sink) = verb.sink() {
+        *sink = context.sink_id(org, sink).await?;
+    }
+    let request = match verb {
         Verb::DeadLetters(verb) => return dead_letters::run(&context, org, verb).await,
-        Verb::List => return context.list(requests::list_sinks(org), COLUMNS).await,
+        Verb::List { formation } => {
+            return context.print_rows(COLUMNS, &list(&context, org, formation).await?);
+        }
         Verb::Credentials { sink } => {
             return context
                 .show(requests::get_credential_names(org, sink), CREDENTIAL_COLUMNS)
                 .await;
         }
         Verb::Cursor { sink } => return delivery::cursor(&context, org, &sink).await,
-        Verb::Status { sink } => return delivery::status(&context, org, sink.as_deref()).await,
+        Verb::Status { sink: Some(sink), .. } => {
+            return delivery::status(&context, org, &sink).await;
+        }
+        Verb::Status { sink: None, formation } => {
+            return delivery::overview(&context, org, &list(&context, org, formation).await?).await;
+        }
         Verb::Attempts { sink } => return delivery::attempts(&context, org, &sink).await,
         Verb::Test { sink } => return delivery::test(&context, org, &sink).await,
         Verb::Verify { sink, repair } => return verify::run(&context, org, &sink, repair).await,
@@ -244,12 +275,33 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Pause(target) => requests::pause_sink(org, target.sink).if_match(target.if_match),
         Verb::Resume(target) => requests::resume_sink(org, target.sink).if_match(target.if_match),
     };
-    let sink = context.client.send(request).await?.into_json();
+    let mut sink = context.client.send(request).await?.into_json();
     let mut columns = [COLUMNS, DETAIL_COLUMNS].concat();
+    if context.format == Format::Table {
+        defaults::fill_in(&mut sink);
+        columns.push(("SETTINGS", "/settings"));
+    }
     let secret = field!(SinkView: signing_secret);
     if !secret.json(&sink).is_null() {
         // The gateway returns a generated signing secret only in this response.
         columns.push(("SIGNING SECRET", secret.pointer()));
     }
     context.print_record(&columns, &sink)
+}
+
+/// Returns the organization's sinks, or only those that receive a formation's events.
+async fn list(
+    context: &Context,
+    org: &str,
+    formation: Option<String>,
+) -> Result<Vec<Value>, Failure> {
+    let mut sinks = items(context.client.list(requests::list_sinks(org)).await?.json()).to_vec();
+    if let Some(formation) = formation {
+        context.check_formation(org, &formation).await?;
+        sinks.retain(|sink| {
+            let only = field!(SinkView: filter.app_ids).decode(sink).unwrap_or_default();
+            only.is_empty() || only.contains(&formation)
+        });
+    }
+    Ok(sinks)
 }

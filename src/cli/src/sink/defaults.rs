@@ -1,0 +1,38 @@
+//! The settings that a sink runs with. The API returns only those that were specified.
+
+use peat_gateway_api_types::{FileSink, SinkType, SinkView};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use crate::fields::field;
+
+/// Prepares a sink for a table: adds its destination's `settings`, and replaces omitted values with their defaults.
+pub(super) fn fill_in(sink: &mut Value) {
+    let given = field!(SinkView: sink_type).json(sink);
+    // A newer gateway's settings are shown as they are.
+    let effective = SinkType::deserialize(given).map_or_else(|_| given.clone(), with_defaults);
+    sink["settings"] =
+        effective.as_object().and_then(|kinds| kinds.values().next()).cloned().into();
+    let attempts_max = field!(SinkView: attempts_max);
+    if attempts_max.decode(sink).flatten().unwrap_or(0) == 0 {
+        sink[attempts_max.name()] = "16, if other events are delivered".into();
+    }
+}
+
+fn with_defaults(mut sink_type: SinkType) -> Value {
+    match &mut sink_type {
+        SinkType::File(file) => {
+            file.rotate_bytes.get_or_insert(FileSink::DEFAULT_ROTATE_BYTES);
+        }
+        SinkType::Webhook(webhook) => {
+            webhook.format.get_or_insert_default();
+            webhook.requests_max = Some(webhook.effective_requests_max());
+        }
+        SinkType::Kafka(kafka) => {
+            kafka.compression.get_or_insert_default();
+            kafka.envelope.get_or_insert_default();
+        }
+        SinkType::Nats(_) | SinkType::Redis(_) | SinkType::Postgres(_) => {}
+    }
+    json!(sink_type)
+}
