@@ -34,7 +34,7 @@ pub(crate) const ITEM_BYTES_MAX: usize = 512 << 10;
 /// backpressure to their devices.
 pub(crate) const QUEUE_ITEMS_MAX: usize = 64;
 /// The number of items from one device at which a proposal stops waiting for the group commit. A peat-mesh device
-/// stops pushing for good if it polls five documents in a row whose acknowledgment is outstanding.
+/// stops pushing permanently if it polls five documents in a row whose acknowledgment is outstanding.
 const DEVICE_ITEMS_DELAYED_MAX: usize = 3;
 /// Maximum number of notices queued for a formation: two for each item in the queue and in one command. A formation
 /// reads its notices before it submits more, so one that is busy with an expensive document never blocks the pipeline.
@@ -285,5 +285,43 @@ async fn notify(job: &Job, notice: Notice) {
     // A closed formation has dropped its receiver.
     if job.notices.send(notice).await.is_err() {
         tracing::debug!(app = %job.item.app, "dropped a notice for a closed formation");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    const GROUP_DELAY: Duration = Duration::from_millis(50);
+
+    /// Queues an item from each of these devices, and returns the size of the first group and how long it waited.
+    async fn first_group(devices: &[u8]) -> (usize, Duration) {
+        let (submit, mut queue) = mpsc::channel(QUEUE_ITEMS_MAX);
+        for (ticket, device) in (0..).zip(devices) {
+            let item = Item {
+                app: AppId::from_trusted("field"),
+                document: DocumentKey::from_trusted(format!("sensors:{ticket}")),
+                ticket,
+                events: Vec::new(),
+                bytes: 100,
+                sender: Some(PublicKey([*device; 32])),
+            };
+            assert!(submit.try_send(Job { item, notices: mpsc::channel(1).0 }).is_ok());
+        }
+        let (first, started) = (queue.recv().await.expect("a job is queued"), Instant::now());
+        (group(first, &mut queue, started + GROUP_DELAY).await.len(), started.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn third_item_of_one_device_is_proposed_immediately_with_everything_queued() {
+        assert_eq!(first_group(&[1, 1, 1]).await, (3, Duration::ZERO));
+        assert_eq!(first_group(&[1, 2, 1, 2, 1, 3]).await, (6, Duration::ZERO));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn two_items_per_device_wait_for_the_group_commit() {
+        assert_eq!(first_group(&[1, 2, 3, 1, 2, 3]).await, (6, GROUP_DELAY));
     }
 }
