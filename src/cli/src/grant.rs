@@ -51,7 +51,7 @@ pub(super) fn tier() -> impl TypedValueParser<Value = TierName> {
 
 /// A device permission, with its bit in the API.
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Permission {
+pub(super) enum Permission {
     /// Relay for other devices
     Relay = 1,
     /// Send emergency messages

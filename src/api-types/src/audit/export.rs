@@ -78,7 +78,7 @@ fn cells(entry: AuditEntryView) -> [String; 14] {
 
 /// Prefixes an apostrophe to text that a spreadsheet would evaluate as a formula. In many locales, spreadsheets
 /// split lines at semicolons or tabs, so a cell can also start after one of those.
-fn escape_formulas(cell: &str) -> String {
+pub fn escape_formulas(cell: &str) -> String {
     let mut safe = String::with_capacity(cell.len());
     for part in cell.split_inclusive([';', '\t', '\r', '\n']) {
         let start = part.trim_start_matches(|first: char| first.is_whitespace() || first == '"');

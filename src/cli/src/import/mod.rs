@@ -1,0 +1,266 @@
+//! `enrollment import`: creates a single-use token or a certificate for each device in a CSV file.
+//!
+//! ```text
+//!   list ──► devices ──► plan ──► one request per row ──► results file
+//!                         ▲ ▲                                  │
+//!    tokens, certificates ┘ └────────── the next run ◄─────────┘
+//! ```
+//!
+//! The gateway returns a token's secret only once. Rows are therefore saved as pending before their requests are sent.
+//! If a later run finds an unused token for a pending row, nobody has its secret, and the run replaces it.
+
+mod devices;
+mod plan;
+mod results;
+mod table;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use peat_gateway_api_types::{CertificateBody, CertificateView, TokenBody};
+use peat_gateway_client::{Client, Error, requests};
+use peat_gateway_config::path_argument;
+use peat_gateway_host::clock::unix_ms;
+use serde_json::{Value, json};
+
+use crate::grant::Grant;
+use crate::output::Column;
+use crate::{Context, Exit, Failure, amount};
+use devices::{Device, Request};
+use plan::{Action, Planner};
+use results::{Credential, Entry, PENDING, Results};
+
+/// Number of requests between saves of the results file. After a crash, at most this many tokens are replaced.
+const REQUESTS_PER_SAVE: usize = 100;
+/// The status of a row that is invalid, conflicts with the formation's state, or was rejected.
+const ERROR: &str = "error";
+
+const COLUMNS: &[Column] =
+    &[("LINE", "/line"), ("DEVICE", "/name"), ("STATUS", "/status"), ("DETAIL", "/detail")];
+
+/// Arguments of `enrollment import`.
+#[derive(Args, Debug)]
+pub(crate) struct Arguments {
+    /// CSV file with a `name` column, and optionally `public_key`, `tier`, `permissions` and `valid_for`, which
+    /// override the options; `-` reads standard input
+    #[arg(value_parser = path_argument())]
+    file: PathBuf,
+    /// CSV file that receives each device's secret token and join string; pass the same file to resume
+    #[arg(long, value_name = "FILE", value_parser = path_argument(), required_unless_present = "dry_run")]
+    results: Option<PathBuf>,
+    /// Check the rows and show what would be done, without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    /// Replace unused tokens that aren't in the results file, and tokens and certificates that have other settings
+    #[arg(long)]
+    replace: bool,
+    /// Token lifetime, such as 7d or 12h; by default, tokens are valid until they are used or revoked
+    #[arg(long, value_name = "TIME", value_parser = amount::days)]
+    expires_in: Option<u64>,
+    #[command(flatten)]
+    grant: Grant,
+}
+
+/// Runs the import, and prints the status of each row.
+///
+/// # Errors
+/// A file is unusable, a row has an error, or a failed request stopped the import.
+pub(crate) async fn run(
+    context: &Context,
+    (org, formation): (&str, &str),
+    arguments: Arguments,
+) -> Result<(), Failure> {
+    let devices = devices::read(&arguments.file, &arguments.grant)?;
+    let mut results = Results::open(arguments.results.as_deref(), org, formation)?;
+    let mut planner = Planner::fetch(&context.client, (org, formation), arguments.replace).await?;
+    let steps: Vec<(&Device, Action<'_>)> =
+        devices.iter().map(|one| (one, planner.plan(one, results.get(&one.name)))).collect();
+    // An invalid row may mean that the columns are misaligned, so the valid rows aren't trusted either.
+    if arguments.dry_run || steps.iter().any(|(_, action)| matches!(action, Action::Invalid(_))) {
+        let rows = steps.iter().map(|(device, action)| (*device, preview(action)));
+        return match report(context, &arguments, rows)? {
+            0 => Ok(()),
+            errors => {
+                let why =
+                    format!("errors in {errors} of {} rows; nothing was changed", steps.len());
+                Err(Failure::new(Exit::Refused, why))
+            }
+        };
+    }
+    let expires_at = arguments.expires_in.map(|lifetime| unix_ms().saturating_add(lifetime));
+    let importer = Importer { client: &context.client, org, formation, expires_at };
+    let applied = importer.apply(&steps, &mut results).await;
+    let rows = devices.iter().filter_map(|device| {
+        let entry = results.get(&device.name)?;
+        Some((device, (entry.status.as_str(), entry.detail.as_str())))
+    });
+    let errors = report(context, &arguments, rows)?;
+    applied.map_err(|failure| {
+        let why = format!("the import stopped: {}; run it again to resume", failure.message());
+        Failure::new(failure.exit(), why)
+    })?;
+    if errors == 0 {
+        return Ok(());
+    }
+    let why = format!("errors in {errors} of {} rows; fix them and import again", steps.len());
+    Err(Failure::new(Exit::Failed, why))
+}
+
+/// Returns the status and the detail of a row whose action hasn't been applied.
+fn preview<'a>(action: &'a Action<'_>) -> (&'a str, &'a str) {
+    match action {
+        Action::CreateToken { obsolete, .. } if obsolete.is_empty() => {
+            ("planned", "create a token")
+        }
+        Action::CreateToken { .. } => ("planned", "replace the unused token"),
+        Action::IssueCertificate(_) => ("planned", "issue a certificate"),
+        Action::KeepCertificate(_) => ("unchanged", ""),
+        Action::Skip(status, detail) => (status, detail),
+        Action::Conflict(why) | Action::Invalid(why) => (ERROR, why),
+    }
+}
+
+/// Prints the rows, and repeats their errors on stderr because the table truncates them. Returns the number of errors.
+fn report<'a>(
+    context: &Context,
+    arguments: &Arguments,
+    rows: impl Iterator<Item = (&'a Device, (&'a str, &'a str))>,
+) -> Result<usize, Failure> {
+    let (mut table, mut errors) = (Vec::new(), Vec::new());
+    for (Device { line, name, .. }, (status, detail)) in rows {
+        table.push(json!({ "line": line, "name": name, "status": status, "detail": detail }));
+        if status == ERROR {
+            errors.push(format!("{}:{line}: {name:?}: {detail}", arguments.file.display()));
+        }
+    }
+    context.print_rows(COLUMNS, &table)?;
+    errors.iter().for_each(|error| eprintln!("{error}"));
+    Ok(errors.len())
+}
+
+/// Sends the requests of a plan.
+struct Importer<'a> {
+    client: &'a Client,
+    org: &'a str,
+    formation: &'a str,
+    /// Unix time in ms at which new tokens expire.
+    expires_at: Option<u64>,
+}
+
+impl Importer<'_> {
+    /// Applies the actions in order, and stops at the first failure that isn't specific to its row.
+    async fn apply(
+        &self,
+        steps: &[(&Device, Action<'_>)],
+        results: &mut Results,
+    ) -> Result<(), Failure> {
+        let mut writes = Vec::new();
+        for (device, action) in steps {
+            let entry = results.entry(&device.name);
+            let (status, detail) = preview(action);
+            (entry.status, entry.detail) = (status.to_owned(), detail.to_owned());
+            match action {
+                Action::CreateToken { request, obsolete } => {
+                    entry.status = PENDING.to_owned();
+                    writes.push((*device, *request, obsolete.as_slice()));
+                }
+                Action::IssueCertificate(request) => {
+                    entry.status = PENDING.to_owned();
+                    writes.push((*device, *request, &[]));
+                }
+                Action::KeepCertificate(certificate) => set_certificate(entry, certificate),
+                Action::Skip(..) | Action::Conflict(_) | Action::Invalid(_) => {}
+            }
+        }
+        results.save()?;
+        for batch in writes.chunks(REQUESTS_PER_SAVE) {
+            for (device, request, obsolete) in batch {
+                let entry = results.entry(&device.name);
+                let written = match request.public_key {
+                    Some(_) => self.issue_certificate(device, request, entry).await,
+                    None => self.create_token(device, request, obsolete, entry).await,
+                };
+                match written {
+                    Ok(()) => entry.status = "created".to_owned(),
+                    Err(failure) if failure.exit() == Exit::Refused => {
+                        entry.status = ERROR.to_owned();
+                        entry.detail = failure.message().to_owned();
+                    }
+                    Err(failure) => return results.save().and(Err(failure)),
+                }
+            }
+            results.save()?;
+        }
+        Ok(())
+    }
+
+    async fn issue_certificate(
+        &self,
+        device: &Device,
+        request: &Request,
+        entry: &mut Entry,
+    ) -> Result<(), Failure> {
+        let body = CertificateBody {
+            node_id: device.name.clone(),
+            public_key: request.public_key.clone(),
+            derive_key: false,
+            tier: request.rights.tier,
+            permissions: request.rights.permissions,
+            certificate_validity_ms: request.certificate_validity_ms,
+        };
+        let issue = requests::issue_certificate(self.org, self.formation, &body);
+        set_certificate(entry, &self.client.call(issue).await?);
+        entry.detail.clear();
+        Ok(())
+    }
+
+    async fn create_token(
+        &self,
+        device: &Device,
+        request: &Request,
+        obsolete: &[String],
+        entry: &mut Entry,
+    ) -> Result<(), Failure> {
+        for token_id in obsolete {
+            match self.client.send(requests::delete_token(self.org, token_id)).await {
+                Ok(_) | Err(Error::Problem { status: 404, .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        entry.credential = Credential::default();
+        let body = TokenBody {
+            app_id: self.formation.to_owned(),
+            label: device.label(),
+            max_uses: Some(1),
+            expires_at: self.expires_at,
+            tier: request.rights.tier,
+            permissions: request.rights.permissions,
+            certificate_validity_ms: request.certificate_validity_ms,
+        };
+        let created = self.client.send(requests::create_token(self.org, &body)).await?.into_json();
+        let text =
+            |field| created.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
+        // The response to a retry doesn't include the secret.
+        if text("token").is_empty() {
+            let why = format!("the response with the token of {:?} was lost", device.name);
+            return Err(Failure::new(Exit::UnknownOutcome, why));
+        }
+        entry.detail = match text("join").is_empty() {
+            true => "the gateway returned no join string; enroll with the token".to_owned(),
+            false => String::new(),
+        };
+        entry.credential = Credential {
+            join: text("join").into(),
+            token: text("token").into(),
+            token_id: text("token_id"),
+            certificate: String::new(),
+            expires: self.expires_at.map(amount::format_timestamp).unwrap_or_default(),
+        };
+        Ok(())
+    }
+}
+
+fn set_certificate(entry: &mut Entry, view: &CertificateView) {
+    entry.credential.certificate.clone_from(&view.certificate);
+    entry.credential.expires = view.valid_until.map(amount::format_timestamp).unwrap_or_default();
+}
