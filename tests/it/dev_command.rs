@@ -168,12 +168,15 @@ fn dev_runs_three_processes_survives_the_leader_and_continues_on_the_same_direct
     let port = ports.first;
     let mut dev = Dev::start(&data, port, &[]);
     dev.wait_line("the link", |line| line.contains(&format!("open http://127.0.0.1:{port}/_/")));
+    assert!(dev.seen.iter().any(|line| line.starts_with("journal = events")), "{:?}", dev.seen);
     let ready = dev.wait_line("readiness", |line| line.starts_with("ready "));
     assert!(ready.starts_with(&format!("ready http://127.0.0.1:{port}")), "{ready}");
     let pids: Vec<_> = (1..=3).filter_map(|node| pid_of(&data, node)).collect();
     assert_eq!(pids.iter().filter(|pid| alive(**pid)).count(), 3);
     (1..=3).for_each(|node| assert!(data.join(format!("node-{node}/log")).is_file()));
     let sink = data.join("sink");
+    let event = dev.wait_line("an event", |line| line.starts_with("sink: {"));
+    assert!(event.contains(r#""received_from":"unit-1""#), "the author is not a name: {event}");
     let before = wait_delivered(&sink, 50);
 
     dev.kill_leader();

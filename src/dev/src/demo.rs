@@ -168,8 +168,9 @@ impl Demo {
         }
         self.status.fetch(&self.client, &self.sink_id).await;
         self.sink.poll();
-        let written = self.mesh_node.as_ref().map_or(0, |node| written_by(&node.log()));
-        self.status.sample(written, self.sink.total());
+        let written = self.mesh_node.as_ref().and_then(|node| written_by(&node.log()));
+        // Log messages can push the status line out of the log's tail. That doesn't undo any writes.
+        self.status.sample(written.unwrap_or_else(|| self.status.totals().0), self.sink.total());
     }
 
     /// Kills the leader with SIGKILL.
@@ -252,11 +253,12 @@ impl Demo {
             })
             .collect();
         let mut text = format!(
-            "{} | changes/s mesh={:.0} journal={:.0} sink={:.0} | total mesh={mesh} journal={journal} sink={sink}\n",
+            "{} | changes/s mesh={:.0} journal={:.0} sink={:.0} | total mesh={mesh} journal={journal} sink={sink}{}\n",
             nodes.join(", "),
             rates.mesh,
             rates.journal,
             rates.sink,
+            self.status.difference().map(|text| format!(" | {text}")).unwrap_or_default(),
         );
         text.extend(self.status.server_sinks.iter().map(|sink| format!("{}\n", sink.line)));
         let new = usize::try_from(sink - self.sink_shown.min(sink)).unwrap_or(usize::MAX);
@@ -327,7 +329,9 @@ impl Demo {
             "--output".into(),
             "json".into(),
         ];
-        Process::new("mesh-node".into(), arguments, Vec::new(), home)
+        // The emulated version makes Automerge log dozens of harmless warnings per second, which bury the status lines.
+        let log = std::env::var_os("PEAT_LOG").unwrap_or_else(|| "warn,automerge=error".into());
+        Process::new("mesh-node".into(), arguments, vec![("PEAT_LOG", log)], home)
     }
 
     /// Creates a client for a single node, for readiness checks.
@@ -343,8 +347,8 @@ fn client(urls: &[String]) -> Result<Client, Error> {
 }
 
 /// Returns the number of changes that the mesh node has written in all runs, from its latest status line.
-fn written_by(log: &Path) -> u64 {
+fn written_by(log: &Path) -> Option<u64> {
     let tail = tail_of(log).unwrap_or_default();
     let status = tail.lines().rev().find_map(|line| serde_json::from_str::<Value>(line).ok());
-    status.and_then(|status| status.get("written_in_all_runs")?.as_u64()).unwrap_or(0)
+    status?.get("written_in_all_runs")?.as_u64()
 }

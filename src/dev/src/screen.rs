@@ -46,10 +46,11 @@ impl Drop for Screen {
 
 fn draw(frame: &mut Frame, demo: &Demo) {
     let nodes_height = u16::try_from(demo.nodes.len()).unwrap_or(u16::MAX).saturating_add(3);
+    let flow_lines = flow_lines(demo);
     let [link, nodes, flow, messages, sink, keys] = Layout::vertical([
         Constraint::Length(1),
         Constraint::Length(nodes_height),
-        Constraint::Length(3 + demo.status.server_sinks.len() as u16),
+        Constraint::Length(2 + flow_lines.len() as u16),
         Constraint::Length(MESSAGES_HEIGHT),
         Constraint::Min(3),
         Constraint::Length(1),
@@ -58,7 +59,10 @@ fn draw(frame: &mut Frame, demo: &Demo) {
     let bold = Style::new().add_modifier(Modifier::BOLD);
     frame.render_widget(Line::styled(format!(" {}", demo.usage_hint()), bold), link);
     frame.render_widget(node_table(demo), nodes);
-    frame.render_widget(flow_line(demo), flow);
+    frame.render_widget(
+        Paragraph::new(flow_lines).block(Block::bordered().title(" changes ")),
+        flow,
+    );
     let room = usize::from(MESSAGES_HEIGHT) - 2;
     let lines: Vec<&str> = demo.messages().flat_map(str::lines).collect();
     frame.render_widget(newest("messages", &lines, room), messages);
@@ -107,25 +111,29 @@ fn node_table(demo: &Demo) -> Table<'static> {
     Table::new(rows, widths).header(header).block(Block::bordered().title(" peat-gateway dev "))
 }
 
-fn flow_line(demo: &Demo) -> Paragraph<'static> {
+fn flow_lines(demo: &Demo) -> Vec<Line<'static>> {
     let rates = demo.status.rates();
     let (mesh, journal, sink) = demo.status.totals();
-    let mut text = format!(
+    let totals = format!(
         "mesh {:.0}/s ({mesh})  →  journal {:.0}/s ({journal})  →  sink {:.0}/s ({sink})",
         rates.mesh, rates.journal, rates.sink
     );
-    text.extend(demo.status.server_sinks.iter().map(|sink| format!("\n{}", sink.line)));
-    Paragraph::new(text).block(Block::bordered().title(" changes "))
+    // The second line is always there, so that the panes below don't move.
+    let note = demo.status.difference().unwrap_or_default();
+    let mut lines = vec![totals.into(), Line::styled(note, Modifier::DIM)];
+    lines.extend(demo.status.server_sinks.iter().map(|sink| sink.line.clone().into()));
+    lines
 }
 
-/// Summarizes a sink line as its sequence, document, kind and changed fields.
+/// Summarizes a sink line as its sequence, device, document, kind and changed fields.
 fn event_line(line: &str) -> String {
     let Ok(event) = serde_json::from_str::<Value>(line) else {
         return line.to_owned();
     };
     format!(
-        "{:>8}  {:<28} {:<9} {}",
+        "{:>8}  {:<8.12} {:<28} {:<9} {}",
         event["sequence"].as_u64().unwrap_or_default(),
+        event["received_from"].as_str().unwrap_or("-"),
         event["document_id"].as_str().unwrap_or_default(),
         event["kind"].as_str().unwrap_or_default(),
         event["patches"]
@@ -151,11 +159,10 @@ mod tests {
 
     #[test]
     fn events_are_summarized_and_other_lines_are_shown_unchanged() {
-        let line =
-            r#"{"org_id":"o","document_id":"tracks:1","kind":"change","sequence":7,"patches":[1]}"#;
+        let line = r#"{"received_from":"u","document_id":"tracks:1","kind":"change","sequence":7,"patches":[1]}"#;
         assert_eq!(
             event_line(line).split_whitespace().collect::<Vec<_>>(),
-            ["7", "tracks:1", "change", "[1]"]
+            ["7", "u", "tracks:1", "change", "[1]"]
         );
         assert_eq!(event_line("torn {"), "torn {");
     }

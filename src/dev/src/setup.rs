@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_client::types::{
-    Access, EnrollmentBody, FileSink, Filter, FormationBody, FormationPatch, NewOrganization,
-    Policy, QuotasPatch, SinkBody, SinkPatch, SinkType, SinkView, Start,
+    Access, CertificateBody, EnrollmentBody, FileSink, Filter, FormationBody, FormationPatch,
+    NewOrganization, Policy, QuotasPatch, SinkBody, SinkPatch, SinkType, SinkView, Start, TierName,
 };
 use peat_gateway_client::{Error, Request, requests};
 use serde::de::DeserializeOwned;
@@ -13,7 +13,7 @@ use super::DevError;
 use super::demo::Demo;
 use super::directory::write_private;
 use super::names::{FORMATION, MESH_NODE, ORG, SERVER_SINK_NAME, SINK};
-use super::status::ServerSink;
+use super::status::{LEGEND, ServerSink};
 
 /// Timeout for one step, long enough for a slow machine.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -48,6 +48,9 @@ pub(super) async fn run(demo: &mut Demo) -> Result<(), DevError> {
     if let Some(rate) = demo.rate {
         mesh_node(demo, rate).await?;
         demo.log(&format!("mesh node {MESH_NODE}, {rate} changes/s"));
+        for line in LEGEND {
+            demo.log(line);
+        }
     }
     Ok(())
 }
@@ -123,8 +126,7 @@ async fn formation(demo: &mut Demo) -> Result<(), DevError> {
             app_id: FORMATION.into(),
             enrollment_policy: Policy::Open,
             static_peers: peers.clone(),
-            // The demo's mesh node has no certificate, and must keep working while the user experiments with
-            // device enrollment.
+            // Devices that the user connects with the formation's credentials need no certificate.
             enrollment: Some(EnrollmentBody {
                 mesh_access: Some(Access::Secret),
                 ..EnrollmentBody::default()
@@ -211,7 +213,32 @@ async fn server_sinks(demo: &mut Demo, earlier: &[SinkView]) -> Result<(), DevEr
     Ok(())
 }
 
+/// Certifies the mesh node, so that events and the UI show its name instead of its key. A rejection, for example
+/// because the user has revoked the key, doesn't stop the demo.
+async fn certify_mesh_node(demo: &mut Demo) -> Result<(), DevError> {
+    let body = CertificateBody {
+        node_id: MESH_NODE.into(),
+        public_key: None,
+        derive_key: true,
+        tier: TierName::Endpoint,
+        permissions: 0,
+        certificate_validity_ms: None,
+    };
+    let get = requests::get_certificate(ORG, FORMATION, MESH_NODE);
+    let issue = requests::issue_certificate(ORG, FORMATION, &body);
+    match ensure(demo, "certify the mesh node", get, issue).await {
+        Err(DevError::Step {
+            source: rejection @ Error::Problem { status: 400..500, .. }, ..
+        }) => {
+            demo.log(&format!("could not certify {MESH_NODE}: {rejection}"));
+            Ok(())
+        }
+        certified => certified.map(drop),
+    }
+}
+
 async fn mesh_node(demo: &mut Demo, rate: u32) -> Result<(), DevError> {
+    certify_mesh_node(demo).await?;
     let export = requests::get_mesh_credentials(ORG, FORMATION);
     let credentials = step(demo, "fetch the mesh node's credentials", export).await?.credentials;
     let home = demo.directory.join("mesh-node");

@@ -12,6 +12,12 @@ use serde_json::json;
 
 use super::names::ORG;
 
+/// What the three totals count. They measure different things, so they are rarely equal.
+pub(super) const LEGEND: [&str; 3] = [
+    "mesh = writes on the device, as of its last report (one per second)",
+    "journal = events stored; several writes to a document can become one event",
+    "sink = events delivered, including any duplicates after a failover",
+];
 /// Number of samples that rates are averaged over. A few seconds keeps the numbers stable enough to read.
 const SAMPLES_KEPT: usize = 6;
 /// Stale reads keep the display updating while there is no leader.
@@ -123,6 +129,13 @@ impl DemoStatus {
         self.samples.back().map_or((0, 0, 0), |last| (last.mesh, last.journal, last.sink))
     }
 
+    /// Explains why the journal has fewer events than the device has writes, if it does.
+    pub(super) fn difference(&self) -> Option<String> {
+        let (mesh, journal, _) = self.totals();
+        let count = mesh.checked_sub(journal).filter(|count| *count > 0)?;
+        Some(format!("{count} waiting on the device, or merged into later events"))
+    }
+
     /// Returns the rates over the last few seconds. If a total decreased after a restart, its rate is zero.
     pub(super) fn rates(&self) -> Rates {
         let (Some(first), Some(last)) = (self.samples.front(), self.samples.back()) else {
@@ -177,6 +190,15 @@ mod tests {
         };
         status.samples.extend([sample(0, 100, 10, 5), sample(2, 140, 30, 0)]);
         assert_eq!(status.rates(), Rates { mesh: 20.0, journal: 10.0, sink: 0.0 });
+    }
+
+    #[test]
+    fn a_journal_that_trails_the_device_is_explained() {
+        let mut status = DemoStatus { journal: 160, ..DemoStatus::default() };
+        status.sample(300, 160);
+        assert!(status.difference().unwrap().contains("140 waiting on the device"));
+        status.sample(160, 160);
+        assert_eq!(status.difference(), None);
     }
 
     #[test]
