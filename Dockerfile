@@ -22,6 +22,7 @@ COPY . .
 COPY --from=ui /src/ui ui
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     PEAT_UI=required cargo build --release --locked --features full --bin peat-gateway \
+        --config profile.release.package.peat-gateway.strip=false \
     && strip --strip-debug -o /peat-gateway target/release/peat-gateway
 
 # RocksDB needs libstdc++, Kafka needs libssl, and TLS clients need the public CA certificates.
