@@ -4,8 +4,8 @@
 //!   peat-gateway dev ARGS ── exec ──► peat-gateway-dev ARGS ── starts ──► peat-gateway serve × N
 //! ```
 //!
-//! A tool replaces the gateway's process, so signals, the terminal and the exit code need no forwarding. Images
-//! and releases don't include the tools.
+//! A tool replaces the gateway's process, so signals, the terminal and the exit code need no forwarding. The
+//! packages include the tools, but the container image doesn't.
 
 mod sink_servers;
 

@@ -1,0 +1,66 @@
+//! What packages and generated clients are built from. `.ci/install-test` and `.ci/python-client` test the results.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::support::cli::{self, text};
+use crate::support::cluster::{ADMIN_TOKEN, command};
+use crate::support::root;
+
+#[test]
+fn every_visible_command_has_a_man_page() {
+    let directory = tempfile::tempdir().unwrap();
+    let pages = directory.path().join("man/man1");
+    assert_eq!(cli::run(&["man-pages", text(&pages)]).code, 0);
+    let page = |name: &str| fs::read_to_string(pages.join(format!("peat-gateway{name}.1")));
+    assert!(page("").unwrap().contains(r"peat\-gateway\-serve(1)"));
+    assert!(page("-serve").unwrap().contains(r"\-\-data\-dir"));
+    assert!(page("-enrollment-import").unwrap().contains(r"\-\-dry\-run"));
+    assert!(page("-bench-journal-node").is_err());
+    let onto_file = cli::run(&["man-pages", text(&pages.join("peat-gateway.1"))]).failed(1);
+    assert!(onto_file.contains("could not write the man pages"), "{onto_file}");
+}
+
+#[test]
+fn the_sample_configuration_is_valid_and_its_examples_are_settings() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("admin-token"), ADMIN_TOKEN).unwrap();
+    let sample = fs::read_to_string(root().join("packaging/config.toml")).unwrap();
+    let sample = ["/etc/peat-gateway", "/var/lib/peat-gateway"]
+        .iter()
+        .fold(sample, |sample, path| sample.replace(path, text(directory.path())));
+    let check = |content: &str| {
+        let file = directory.path().join("config.toml");
+        fs::write(&file, content).unwrap();
+        let mut check = command();
+        check.args(["config", "check", "--config", text(&file)]);
+        cli::finish(check)
+    };
+    let shipped = check(&sample);
+    assert_eq!(shipped.code, 0, "{shipped:?}");
+    // An example is a comment without a space after the `#`. The files that the examples name don't exist.
+    let examples = sample.replace("\n# ", "\n## ").replace("\n#", "\n");
+    let problems = check(&examples).failed(78);
+    assert!(!problems.contains("unknown") && problems.contains("kek"), "{problems}");
+}
+
+/// Returns the paths of the array schemas that client generators can't handle.
+fn tuples(value: &Value, path: &str) -> Vec<String> {
+    let children: Vec<(String, &Value)> = match value {
+        Value::Object(object) => object.iter().map(|(key, child)| (key.clone(), child)).collect(),
+        Value::Array(items) => items.iter().map(|item| (String::new(), item)).collect(),
+        _ => Vec::new(),
+    };
+    let is_tuple = value["items"].is_boolean() || value["prefixItems"].is_array();
+    let below = children.iter().flat_map(|(key, child)| tuples(child, &format!("{path}/{key}")));
+    below.chain(is_tuple.then(|| path.to_owned())).collect()
+}
+
+/// utoipa describes a Rust tuple with `"items": false`, and openapi-python-client then rejects the whole document.
+#[test]
+fn the_openapi_document_has_no_tuples() {
+    let document = fs::read_to_string(root().join("docs/reference/openapi.json")).unwrap();
+    let found = tuples(&serde_json::from_str(&document).unwrap(), "");
+    assert!(found.is_empty(), "add `#[schema(value_type = Vec<…>)]` to {found:?}");
+}
