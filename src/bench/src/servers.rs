@@ -57,6 +57,13 @@ impl Servers {
         Ok(())
     }
 
+    /// Sets an environment variable for the next start of every server.
+    pub(super) fn set_variable(&mut self, name: &str, value: &str) {
+        for process in &mut self.processes {
+            process.command.env(name, value);
+        }
+    }
+
     /// Starts a server unless it is already running.
     ///
     /// # Errors

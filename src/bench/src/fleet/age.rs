@@ -12,6 +12,7 @@ use anyhow::Context;
 
 use super::Shape;
 use super::deployment::Deployment;
+use super::device::SyncStyle;
 use super::footprint::cpu_percent;
 use super::ledger::STALL_TIMEOUT;
 
@@ -50,7 +51,7 @@ pub(super) async fn measure(
     let shape = Shape { devices: 1, formations: 1, organizations: 1 };
     // A device that reset its sync state would send a Bloom filter of the whole history with each update, and
     // the row would measure the size of its messages.
-    let mut deployment = Deployment::start(directory, shape, false).await?;
+    let mut deployment = Deployment::start(directory, shape, SyncStyle::KeepsState).await?;
     write(&mut deployment, 1).await?;
     let idle_cores = cpu_percent(&mut deployment.cluster, rest).await? / 100.0;
     let first_us = cost_us(&mut deployment, sizes.measured, idle_cores).await?;

@@ -12,7 +12,7 @@ use minicbor::{Decoder, Encoder};
 use sha2::{Digest as _, Sha256};
 use tokio::task::JoinSet;
 
-use super::device::{Behavior, Device};
+use super::device::{Behavior, Device, SyncStyle};
 use super::ledger::Arrivals;
 use super::load::{self, Load, Schedule, Window};
 use super::websocket;
@@ -67,7 +67,7 @@ impl Trial {
         servers.start_all()?;
 
         let mut arrivals = Arrivals::by_acknowledgment();
-        let behavior = Behavior { resets_on_write: false, arrives_on_ack: true };
+        let behavior = Behavior { style: SyncStyle::KeepsState, arrives_on_ack: true };
         let (mut devices, mut clients) = (Vec::new(), JoinSet::new());
         for number in 0..device_count {
             let device = Device::new(behavior, arrivals.ledger.clone());

@@ -6,7 +6,7 @@ use anyhow::{Context, ensure};
 use peat_gateway_mesh::formation_key::FormationKey;
 use serde_json::{Value, json};
 
-use super::device::{Behavior, Device};
+use super::device::{Behavior, Device, SyncStyle};
 use super::ledger::Arrivals;
 use super::quic::{self, MeshDevices};
 use super::{Shape, load};
@@ -32,14 +32,26 @@ impl Deployment {
     pub(super) async fn start(
         directory: &Path,
         shape: Shape,
-        resets_on_write: bool,
+        style: SyncStyle,
     ) -> anyhow::Result<Self> {
-        let mut cluster = gateway::start(directory, 0).await?;
+        Self::on(gateway::start(directory, 0).await?, directory, shape, style).await
+    }
+
+    /// Like [`Deployment::start`], with a cluster that already runs in `directory`.
+    ///
+    /// # Errors
+    /// As [`Deployment::start`].
+    pub(super) async fn on(
+        mut cluster: Cluster,
+        directory: &Path,
+        shape: Shape,
+        style: SyncStyle,
+    ) -> anyhow::Result<Self> {
         let arrivals = Arrivals::in_sinks(directory.join("sinks"));
         for organization in 0..shape.organizations {
             create_organization(&mut cluster, organization).await?;
         }
-        let behavior = Behavior { resets_on_write, arrives_on_ack: false };
+        let behavior = Behavior { style, arrives_on_ack: false };
         let mut devices = MeshDevices::default();
         for formation in 0..shape.formations {
             let mut endpoints = Vec::new();
@@ -68,13 +80,43 @@ impl Deployment {
     /// # Errors
     /// The request fails.
     pub(super) async fn gaps(&mut self) -> anyhow::Result<Vec<String>> {
-        let leader = self.cluster.leader().await?;
-        let mut connection = Connection::open(&self.cluster.hosts[leader]).await?;
-        let status = connection.send("GET", "/completeness", "").await?;
-        ensure!(status == 200, "GET /completeness returned {status}");
-        let response: Value = serde_json::from_slice(connection.body())?;
+        let response =
+            self.read("/completeness").await?.context("GET /completeness returned 404")?;
         let gaps = response[0]["gaps"].as_array().into_iter().flatten();
         Ok(gaps.filter_map(|gap| gap["detail"].as_str().map(str::to_owned)).collect())
+    }
+
+    /// Updates a resource through the leader.
+    ///
+    /// # Errors
+    /// The request fails or is rejected.
+    pub(super) async fn update(
+        &mut self,
+        method: &str,
+        path: &str,
+        body: &Value,
+    ) -> anyhow::Result<()> {
+        let leader = self.cluster.leader().await?;
+        let mut connection = Connection::open(&self.cluster.hosts[leader]).await?;
+        let status = connection.send(method, path, &body.to_string()).await?;
+        let response = String::from_utf8_lossy(connection.body());
+        ensure!(status == 200, "{method} {path} returned {status}: {response}");
+        Ok(())
+    }
+
+    /// Reads a resource from the leader, and returns `None` if it doesn't exist.
+    ///
+    /// # Errors
+    /// The request fails.
+    pub(super) async fn read(&mut self, path: &str) -> anyhow::Result<Option<Value>> {
+        let leader = self.cluster.leader().await?;
+        let mut connection = Connection::open(&self.cluster.hosts[leader]).await?;
+        let status = connection.send("GET", path, "").await?;
+        if status == 404 {
+            return Ok(None);
+        }
+        ensure!(status == 200, "GET {path} returned {status}");
+        Ok(Some(serde_json::from_slice(connection.body())?))
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use automerge::ChangeHash;
 use automerge::sync::Message;
 use tokio::sync::Notify;
 
@@ -14,12 +15,29 @@ use super::ledger::Ledger;
 /// Maximum number of documents that a device offers again in one poll, as in peat-mesh.
 const OFFERS_MAX: usize = 100;
 
+/// How a device sends a write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SyncStyle {
+    /// The device keeps its sync state, so a change takes two messages.
+    KeepsState,
+    /// A write discards the sync state, as in peat-mesh. The peer must then request each change, so a change takes
+    /// four messages.
+    ResetsState,
+    /// The device sends the whole saved document, which gets no reply.
+    SendsHistory,
+}
+
+/// The totals of the messages that a device has sent for its writes.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Sent {
+    pub(super) messages: usize,
+    pub(super) bytes: usize,
+}
+
 /// How a device syncs.
 #[derive(Clone, Copy)]
 pub(super) struct Behavior {
-    /// Whether a write discards the sync state, as in peat-mesh. The peer must then request each change, so a
-    /// change takes four messages instead of two.
-    pub(super) resets_on_write: bool,
+    pub(super) style: SyncStyle,
     /// Whether a change counts as arrived when the peer acknowledges it, because the peer has no sink.
     pub(super) arrives_on_ack: bool,
 }
@@ -38,6 +56,7 @@ struct State {
     documents: Vec<Document>,
     /// The indexes of the documents that may have a message to send.
     queued: BTreeSet<usize>,
+    sent: Sent,
 }
 
 impl Device {
@@ -49,13 +68,18 @@ impl Device {
 
     /// Updates a document, which is created if `index` is the number of documents.
     pub(super) fn write(&self, index: usize, due: Instant) {
+        self.write_many(index, 1, due);
+    }
+
+    /// Like [`Device::write`], for `count` updates that are sent together.
+    pub(super) fn write_many(&self, index: usize, count: usize, due: Instant) {
         let mut state = self.lock();
         if index == state.documents.len() {
             state.documents.push(Document::default());
         }
         let document = &mut state.documents[index];
-        self.ledger.record_write(document.update(), due);
-        if self.behavior.resets_on_write {
+        (0..count).for_each(|_| self.ledger.record_write(document.update(), due));
+        if self.behavior.style == SyncStyle::ResetsState {
             document.reset_sync();
         }
         state.queued.insert(index);
@@ -88,10 +112,35 @@ impl Device {
         let mut state = self.lock();
         loop {
             let index = state.queued.pop_first()?;
-            if let Some(message) = state.documents[index].generate() {
-                return Some((index, message.encode()));
+            if let Some(message) = self.generate(&mut state.documents[index]) {
+                state.sent.messages += 1;
+                state.sent.bytes += message.len();
+                return Some((index, message));
             }
         }
+    }
+
+    fn generate(&self, document: &mut Document) -> Option<Vec<u8>> {
+        if self.sends_history() {
+            document.save()
+        } else {
+            document.generate().map(Message::encode)
+        }
+    }
+
+    /// Whether the device's messages are saved documents instead of sync messages.
+    pub(super) fn sends_history(&self) -> bool {
+        self.behavior.style == SyncStyle::SendsHistory
+    }
+
+    /// Returns the totals of [`Device::next_message`].
+    pub(super) fn sent(&self) -> Sent {
+        self.lock().sent
+    }
+
+    /// Returns the hash of a document's latest change.
+    pub(super) fn head(&self, index: usize) -> Option<ChangeHash> {
+        self.lock().documents.get(index)?.head()
     }
 
     /// Starts over with a new connection.
@@ -108,7 +157,7 @@ impl Device {
 
     /// Restarts the exchanges that haven't finished, in case a message was lost.
     pub(super) fn offer_unacknowledged(&self) {
-        let State { documents, queued } = &mut *self.lock();
+        let State { documents, queued, .. } = &mut *self.lock();
         let all = documents.iter_mut().enumerate();
         for (index, document) in all.filter(|(_, one)| !one.is_acknowledged()).take(OFFERS_MAX) {
             document.reset_sync();
@@ -121,7 +170,7 @@ impl Device {
     pub(super) fn offer_all(&self) -> Vec<Vec<u8>> {
         let offer = |document: &mut Document| {
             document.reset_sync();
-            document.generate().expect("a new exchange starts with a message").encode()
+            self.generate(document).expect("a new exchange starts with a message")
         };
         self.lock().documents.iter_mut().map(offer).collect()
     }

@@ -12,16 +12,21 @@ use automerge::legacy::{Key, ObjectId, Op, OpId, OpType};
 use automerge::sync::{BloomFilter, Have, Message, MessageFlags, MessageVersion};
 use automerge::{ActorId, Change, ChangeHash, ExpandedChange, ScalarValue};
 
-/// The fields that every update overwrites.
-const FIELDS: [&str; 3] = ["latitude", "longitude", "speed"];
+/// The fields that every update overwrites, sorted.
+pub(super) const FIELDS: [&str; 3] = ["latitude", "longitude", "speed"];
+
+/// Returns the value that the operation with this counter writes.
+pub(super) fn value(counter: u64) -> f64 {
+    counter as f64 / 7.0
+}
 
 /// A linear history, and its sync state with one peer.
 #[derive(Default)]
 pub(super) struct Document {
     changes: Vec<Vec<u8>>,
     hashes: Vec<ChangeHash>,
-    /// The actor of the latest change.
-    actor: Option<ActorId>,
+    /// The actor of each change.
+    actors: Vec<ActorId>,
     /// The number of changes that the peer has acknowledged, on any connection.
     acknowledged: usize,
     sync: SyncState,
@@ -47,14 +52,14 @@ impl Document {
         let earlier_operations = (self.changes.len() * FIELDS.len()) as u64;
         let operation = |(counter, field): (u64, &str)| {
             let overwritten = self
-                .actor
-                .iter()
+                .actors
+                .last()
                 .map(|actor| OpId::new(earlier_operations - FIELDS.len() as u64 + counter, actor));
             Op {
-                action: OpType::Put(ScalarValue::F64((earlier_operations + counter) as f64 / 7.0)),
+                action: OpType::Put(ScalarValue::F64(value(earlier_operations + counter))),
                 obj: ObjectId::Root,
                 key: Key::Map(field.into()),
-                pred: overwritten.collect(),
+                pred: overwritten.into_iter().collect(),
                 insert: false,
             }
         };
@@ -71,10 +76,20 @@ impl Document {
             extra_bytes: Vec::new(),
             author: None,
         });
-        self.actor = Some(actor);
+        self.actors.push(actor);
         self.changes.push(change.raw_bytes().to_vec());
         self.hashes.push(change.hash());
         change.hash()
+    }
+
+    /// Returns the hash of the latest change.
+    pub(super) fn head(&self) -> Option<ChangeHash> {
+        self.hashes.last().copied()
+    }
+
+    /// Returns the whole history as a saved document, or `None` if there are no changes.
+    pub(super) fn save(&self) -> Option<Vec<u8>> {
+        Some(super::saved::save(&self.actors, self.head()?))
     }
 
     /// Discards the sync state, so that the next exchange starts over with heads.
@@ -182,6 +197,18 @@ mod tests {
     use automerge::{Automerge, ROOT, ReadDoc as _};
 
     use super::*;
+
+    #[test]
+    fn automerge_loads_the_saved_history() {
+        let mut document = Document::default();
+        // Above 127 actors, an actor's index takes two bytes.
+        for updates in 1..=150 {
+            let head = document.update();
+            // Loading rebuilds every change from the columns, and verifies the hashes.
+            let loaded = Automerge::load(&document.save().unwrap()).unwrap();
+            assert_eq!(loaded.get_heads(), [head], "{updates}");
+        }
+    }
 
     #[test]
     fn messages_are_identical_to_those_of_automerge() {

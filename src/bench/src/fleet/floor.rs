@@ -15,7 +15,7 @@ use peat_gateway_mesh::frame::Frame;
 use peat_gateway_mesh::link::{Link, LinkEvent};
 use tokio::task::JoinSet;
 
-use super::device::{Behavior, Device};
+use super::device::{Behavior, Device, SyncStyle};
 use super::ledger::Arrivals;
 use super::load::{self, Load, Schedule, Window};
 use super::quic::{self, MeshDevices};
@@ -39,7 +39,7 @@ pub(super) async fn measure(
     let secret = quic::random_secret()?;
     let key = FormationKey::from_secret(FORMATION, &secret)?;
     let mut arrivals = Arrivals::by_acknowledgment();
-    let behavior = Behavior { resets_on_write: true, arrives_on_ack: true };
+    let behavior = Behavior { style: SyncStyle::ResetsState, arrives_on_ack: true };
     let (mut devices, mut peers) = (MeshDevices::default(), Vec::new());
     for _ in 0..device_count {
         let endpoint = quic::bind().await?;

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use super::Shape;
 use super::deployment::{Deployment, create_formation, create_organization, resident_mib};
+use super::device::SyncStyle;
 use super::rows::MEMORY_MIB_MAX;
 use crate::cluster::Cluster;
 use crate::gateway;
@@ -28,7 +29,7 @@ pub(super) async fn with_documents(
 ) -> anyhow::Result<(Sample, String)> {
     let shape = Shape { devices: shape.formations, ..shape };
     let Deployment { mut cluster, devices, mut arrivals } =
-        Deployment::start(directory, shape, true).await?;
+        Deployment::start(directory, shape, SyncStyle::ResetsState).await?;
     let (started, mut peak) = (Instant::now(), 0.0_f64);
     for index in 0..documents {
         devices.all.iter().for_each(|device| device.write(index, Instant::now()));

@@ -6,9 +6,10 @@
 //!                    └─ WebSocket ─► automerge-repo ────────── acks ────┘
 //! ```
 //!
-//! * [`document`], [`device`], [`quic`], [`websocket`]: devices. * [`load`], [`ledger`]: writes and arrivals.
+//! * [`document`], [`saved`], [`device`], [`quic`], [`websocket`]: devices. * [`load`], [`ledger`]: writes and arrivals.
 //! * [`deployment`]: the gateway's side. * [`automerge_repo`], [`floor`]: the baselines.
-//! * [`steady`], [`footprint`], [`age`]: measurements. * [`rows`]: targets.
+//! * [`steady`], [`footprint`], [`age`], [`resend`]: measurements. * [`rows`]: targets.
+//! * [`soak`]: a simulated month, which runs instead of the rows.
 
 mod age;
 mod automerge_repo;
@@ -20,7 +21,10 @@ mod footprint;
 mod ledger;
 mod load;
 mod quic;
+mod resend;
 mod rows;
+mod saved;
+mod soak;
 mod steady;
 mod websocket;
 
@@ -67,9 +71,12 @@ pub(super) struct FleetArguments {
     /// Documents per formation in the row fleet/memory/documents
     #[arg(long, default_value_t = 10_000, value_parser = count())]
     documents: usize,
-    /// Number of earlier updates in the row fleet/age
+    /// Number of earlier updates in the rows fleet/age and fleet/age/resend
     #[arg(long, default_value_t = 100_000, value_parser = count())]
     updates: usize,
+    /// Instead of measuring rows, simulate this many days of a small fleet with faults and history retention
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(4..=365))]
+    soak: Option<u32>,
     /// Run as the floor's process, for the devices in this file
     #[arg(long, value_name = "FILE", hide = true)]
     pub(super) fleet_floor: Option<PathBuf>,
@@ -152,19 +159,25 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
     // Each device has its own sockets. If the limit can't be raised, binding them reports it.
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).ok();
+    let directory = arguments.data_directory().join("fleet");
+    if let Some(days) = arguments.fleet.soak {
+        let verdict = Box::pin(soak::run(&directory, days)).await;
+        arguments.remove_temporary_data();
+        return verdict;
+    }
     let script = automerge_repo::find().filter(|_| !arguments.alone);
     let mut missing = Vec::new();
     if script.is_none() {
         missing.push((Baseline::AutomergeRepo, automerge_repo::NAME.to_owned()));
     }
-    let directory = arguments.data_directory().join("fleet");
     let report = Report::new(missing);
     let mut fleet =
         Fleet { arguments, parameters, directory, script, report, failures: Vec::new() };
     for round in 0..parameters.rounds {
         Box::pin(fleet.round(round)).await;
     }
-    for row in [rows::IDLE_CLUSTER, rows::IDLE_FORMATION, rows::DOCUMENTS, rows::AGE] {
+    for row in [rows::IDLE_CLUSTER, rows::IDLE_FORMATION, rows::DOCUMENTS, rows::AGE, rows::RESEND]
+    {
         if arguments.wants(row) {
             eprintln!("{row}");
             let measured = Box::pin(fleet.measure_once(row)).await;
@@ -288,6 +301,11 @@ impl Fleet<'_> {
             }
             rows::DOCUMENTS => {
                 let (sample, note) = footprint::with_documents(directory, shape, documents).await?;
+                (Some(sample), Some(note))
+            }
+            rows::RESEND => {
+                let (sample, note) =
+                    resend::measure(directory, age.history, schedule.window).await?;
                 (Some(sample), Some(note))
             }
             _ => {

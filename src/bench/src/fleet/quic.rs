@@ -57,7 +57,8 @@ pub(super) struct MeshDevices {
 impl MeshDevices {
     /// Has a device accept the members of a formation.
     pub(super) fn add(&mut self, device: Arc<Device>, endpoint: &MeshEndpoint, key: FormationKey) {
-        let prefix = format!("readings:unit{}-", self.all.len());
+        let collection = if device.sends_history() { "tracks" } else { "readings" };
+        let prefix = format!("{collection}:unit{}-", self.all.len());
         self.tasks.spawn(accept(Arc::clone(&device), prefix, endpoint.acceptor(key)));
         self.all.push(device);
     }
@@ -141,6 +142,11 @@ impl Session {
 
     fn frame(&self, (index, message): (usize, Vec<u8>)) -> Frame {
         let key = format!("{}{index}", self.prefix);
-        Frame { key, kind: FrameKind::DeltaSync, payload: message.into() }
+        let kind = if self.device.sends_history() {
+            FrameKind::StateSnapshot
+        } else {
+            FrameKind::DeltaSync
+        };
+        Frame { key, kind, payload: message.into() }
     }
 }

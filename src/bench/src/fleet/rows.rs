@@ -22,6 +22,8 @@ pub(super) const IDLE_FORMATION: &str = "fleet/memory/idle-formation";
 pub(super) const IDLE_CLUSTER: &str = "fleet/idle-cluster";
 /// The row for the cost of an old document.
 pub(super) const AGE: &str = "fleet/age";
+/// The row for the cost of a device that resends an old document's history.
+pub(super) const RESEND: &str = "fleet/age/resend";
 
 /// The target for the leader's memory with many documents.
 pub(super) const MEMORY_MIB_MAX: f64 = 1024.0;
@@ -36,7 +38,7 @@ const fn cost(
 }
 
 /// All rows, in the order of the table.
-pub(super) const ROWS: [Spec; 10] = [
+pub(super) const ROWS: [Spec; 11] = [
     Spec {
         name: STEADY,
         about: "devices that write at a fixed rate → line in a file sink",
@@ -95,4 +97,10 @@ pub(super) const ROWS: [Spec; 10] = [
             &[Check::RatioAtMost(2.0)],
         )
     },
+    cost(
+        RESEND,
+        "the leader's CPU usage while one device sends that whole history with each update, at up to 10 Hz",
+        "% of a core",
+        &[Check::MaxAtMost(50.0, "%")],
+    ),
 ];

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::Shape;
 use super::deployment::{Deployment, resident_mib};
+use super::device::SyncStyle;
 use super::ledger::STALL_TIMEOUT;
 use super::load::{Load, Schedule, Window};
 use crate::sample::Sample;
@@ -38,7 +39,7 @@ pub(super) async fn measure(
     with_failover: bool,
 ) -> anyhow::Result<Steady> {
     let Deployment { mut cluster, devices, mut arrivals } =
-        Deployment::start(directory, shape, true).await?;
+        Deployment::start(directory, shape, SyncStyle::ResetsState).await?;
     let leader = cluster.leader().await?;
     let load = Load::start(&devices.all, &mut arrivals, schedule).await?;
     if let Some(pid) = cluster.servers.pid(leader) {
