@@ -145,6 +145,20 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             assert_eq!(upgrade, (&json!(version), &json!(VERSION)));
             let new = json!({ "org_id": "new", "display_name": "New" });
             api.create("/orgs", &new).await;
+            let retention = json!({ "max_bytes": 1 << 30 });
+            let act = json!({ "kind": "limit_history", "retention": retention });
+            for (method, path, body) in [
+                (reqwest::Method::PUT, "/orgs/new/history/retention", retention),
+                (
+                    reqwest::Method::POST,
+                    "/orgs/new/approvals",
+                    json!({ "act": act, "reason": "disk" }),
+                ),
+            ] {
+                let problem = api.send(method, path, Some(&body), &[]).await.unwrap().json();
+                assert_eq!(problem["code"], "version_not_enabled", "{problem}");
+                assert!(problem["detail"].to_string().contains("cluster upgrade"), "{problem}");
+            }
             let raised =
                 wait_for("the upgrade to be finished", Duration::from_secs(30), || async {
                     let response =

@@ -53,15 +53,23 @@ impl Confirm {
             return Ok(false);
         }
         eprint!("This disconnects:\n{}", output::rows(Format::Table, COLUMNS, devices));
-        if self.yes || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-            return Ok(self.yes);
-        }
-        eprint!("Continue? [y/N] ");
-        let mut reply = String::new();
-        io::stdin().read_line(&mut reply)?;
-        match reply.trim().to_lowercase().as_str() {
-            "y" | "yes" => Ok(true),
-            _ => Err(Failure::new(Exit::Refused, "canceled; nothing was changed")),
-        }
+        ask(self.yes)
+    }
+}
+
+/// Asks whether to continue, unless `yes` is set or there is no terminal. Returns whether the operator confirmed.
+///
+/// # Errors
+/// The operator declined.
+pub(super) fn ask(yes: bool) -> Result<bool, Failure> {
+    if yes || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        return Ok(yes);
+    }
+    eprint!("Continue? [y/N] ");
+    let mut reply = String::new();
+    io::stdin().read_line(&mut reply)?;
+    match reply.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(true),
+        _ => Err(Failure::new(Exit::Refused, "canceled; nothing was changed")),
     }
 }

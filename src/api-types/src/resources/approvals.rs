@@ -4,11 +4,14 @@ use peat_gateway_state::record::{Approval, GuardedAction};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::HistoryRetentionBody;
+
 /// An organization's two-person rule: whether dangerous actions require a second person's approval.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TwoPersonRule {
-    /// Whether deleting the organization, exporting mesh credentials and ejecting a device require approval.
+    /// Whether deleting the organization, exporting mesh credentials, ejecting a device and limiting document
+    /// history require approval.
     pub enabled: bool,
 }
 
@@ -25,6 +28,8 @@ pub enum ApprovalAct {
     EjectNode { app_id: String, node_id: String },
     /// Disabling the two-person rule.
     LiftRule,
+    /// Setting exactly this history retention, if it is stricter than the current one.
+    LimitHistory { retention: HistoryRetentionBody },
 }
 
 /// A request for a second person's approval of a dangerous action.
@@ -71,6 +76,9 @@ impl From<Approval> for ApprovalView {
                 ApprovalAct::EjectNode { app_id: app_id.to_string(), node_id: node_id.to_string() }
             }
             GuardedAction::LiftRule => ApprovalAct::LiftRule,
+            GuardedAction::LimitHistory(retention) => {
+                ApprovalAct::LimitHistory { retention: retention.into() }
+            }
         };
         Self {
             approval_id: id.id,

@@ -19,5 +19,6 @@ pub(crate) fn guarded_action(action: &ApprovalAct) -> Result<GuardedAction, Erro
                 .map_err(invalid_id("invalid_node_id", "/act/node_id"))?,
         },
         ApprovalAct::LiftRule => GuardedAction::LiftRule,
+        ApprovalAct::LimitHistory { retention } => GuardedAction::LimitHistory((*retention).into()),
     })
 }

@@ -9,6 +9,7 @@ use peat_gateway_state::{Outcome, query};
 
 use super::{Caller, Operation, Resource, SignedIn, authorize};
 use crate::store::Store;
+use crate::unit_checks::check_retention;
 use crate::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id, unexpected};
 
 /// Manages the two-person rule and its approvals.
@@ -68,7 +69,7 @@ impl Approvals {
     /// Requests a second person's approval for an action that the caller's roles allow.
     ///
     /// # Errors
-    /// `person_needed`, `invalid_reason`, `formation_not_found`, `quota_exceeded`.
+    /// `person_needed`, `invalid_reason`, `formation_not_found`, `implausible_value`, `quota_exceeded`.
     pub async fn request(
         &self,
         call: &Call,
@@ -77,6 +78,9 @@ impl Approvals {
         reason: String,
     ) -> Result<Reply<Approval>, Error> {
         authorize_action(&call.caller, org, &act)?;
+        if let GuardedAction::LimitHistory(retention) = act {
+            check_retention("/act/retention", retention)?;
+        }
         let id = ScopedId { org: Some(org_id(org)?), id: ulid::Ulid::generate().to_string() };
         self.propose_as_person(call, ChangeAccess::RequestApproval { id, act, reason }).await
     }
@@ -158,6 +162,7 @@ fn authorize_action(caller: &Caller, org: &str, act: &GuardedAction) -> Result<(
         GuardedAction::ExportCredentials(_) => Operation::ExportCredentials,
         GuardedAction::EjectNode { .. } => Operation::RevokeCertificate,
         GuardedAction::LiftRule => Operation::ChangeAccess,
+        GuardedAction::LimitHistory(_) => Operation::ChangeRetention,
     };
     authorize(caller, operation, Resource::of(Some(&org_id(org)?), act.formation()))
 }
