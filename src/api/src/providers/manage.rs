@@ -18,6 +18,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         routes!(create_provider, list_providers),
         routes!(get_provider, update_provider, delete_provider),
         routes!(check_provider),
+        routes!(validate_provider),
     ];
     let of_platform = of_organization.clone().map(for_platform);
     of_organization.into_iter().chain(of_platform).fold(OpenApiRouter::new(), OpenApiRouter::routes)
@@ -73,6 +74,25 @@ async fn create_provider(
     let base = owner.org_id.map_or_else(|| "/access".to_owned(), |org| format!("/orgs/{org}"));
     let location = format!("{base}/idps/{}", reply.value.record.name.id);
     Ok(respond(&api, reply).created(&location))
+}
+
+/// Validates an identity provider without saving or contacting it. An organization need not exist yet.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/validate/idp",
+    tag = "providers",
+    request_body = ProviderBody,
+    responses((status = 204))
+)]
+async fn validate_provider(
+    State(api): State<Api>,
+    Ids(owner): Ids<Owner>,
+    request: WriteRequest<Body<ProviderBody>>,
+) -> HandlerResult<()> {
+    let WriteRequest { call, body: Body(mut body), .. } = request;
+    let (id, kind) = (body.idp_id.take(), body.kind.take().unwrap_or_default());
+    let (org, changes) = (owner.org_id.as_deref(), provider_changes(body)?);
+    Ok(ApiResponse::no_content(api.service.providers.validate(&call, org, id, kind, &changes)?))
 }
 
 /// Lists the identity providers; there are at most 16.

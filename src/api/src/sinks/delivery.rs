@@ -2,7 +2,8 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::{
-    AttemptView, CursorView, JobView, SeekBody, SinkBody, SinkStatus, SinkView, VerifySinkBody,
+    AttemptView, CursorView, JobView, SeekBody, SinkBody, SinkStatus, SinkValidationBody,
+    SinkValidationView, SinkView, VerifySinkBody,
 };
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -20,6 +21,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(list_attempts))
         .routes(routes!(test_sink))
         .routes(routes!(test_new_sink))
+        .routes(routes!(validate_sink))
         .routes(routes!(seek_sink))
         .routes(routes!(verify_sink))
 }
@@ -113,6 +115,26 @@ async fn test_new_sink(
         api.service.sinks.test_new(&request.call, &org, new_sink(body)?).await?,
         AttemptView::from,
     ))
+}
+
+/// Validates a sink without saving it or contacting its destination. The organization and the formations in the
+/// filter need not exist yet.
+#[utoipa::path(
+    post,
+    path = "/orgs/{org_id}/validate/sink",
+    tag = "sinks",
+    request_body = SinkValidationBody,
+    responses((status = 200, body = SinkValidationView))
+)]
+async fn validate_sink(
+    State(api): State<Api>,
+    Ids(org): Ids<String>,
+    request: WriteRequest<Body<SinkValidationBody>>,
+) -> HandlerResult<SinkValidationView> {
+    let Body(SinkValidationBody { sink, keep_destination }) = request.body;
+    let reply =
+        api.service.sinks.validate(&request.call, &org, new_sink(sink)?, keep_destination)?;
+    Ok(ApiResponse::of(reply, |settings| SinkValidationView { sink_type: settings.into() }))
 }
 
 /// Moves a sink's cursor. Events from that position onward are delivered, even if they were delivered

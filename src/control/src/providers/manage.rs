@@ -29,6 +29,38 @@ impl Providers {
         kind: ProviderKind,
         given: Changes,
     ) -> Result<Reply<StoredProvider>, Error> {
+        let (name, definition) = self.define(call, org, id, kind, &given)?;
+        let mut put =
+            self.prepare_put(name, None, &definition, given.client_secret.as_ref()).await?;
+        put.enabled = given.enabled.unwrap_or(true);
+        self.put(call, put).await
+    }
+
+    /// Validates a provider as [`Providers::create`] does, without storing it. The organization need not exist.
+    ///
+    /// # Errors
+    /// `invalid_provider`.
+    pub fn validate(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        id: Option<String>,
+        kind: ProviderKind,
+        given: &Changes,
+    ) -> Result<Reply<()>, Error> {
+        self.define(call, org, id, kind, given)?;
+        Ok(Reply { value: (), index: self.store.applied_index() })
+    }
+
+    /// Authorizes and validates a new provider.
+    fn define(
+        &self,
+        call: &Call,
+        org: Option<&str>,
+        id: Option<String>,
+        kind: ProviderKind,
+        given: &Changes,
+    ) -> Result<(ScopedId, Definition), Error> {
         let owner = owner(call, Operation::ChangeProvider, org)?;
         let id = id.unwrap_or_else(|| ulid::Ulid::generate().to_string().to_lowercase());
         let name = ScopedId::new(owner, &id)
@@ -41,12 +73,9 @@ impl Providers {
             from_configuration: false,
             protocol: protocol.clone(),
         };
-        let definition = defaults.changed(protocol, &given)?;
+        let definition = defaults.changed(protocol, given)?;
         CredentialVerifier::new(self, &name, &definition.protocol, None)?;
-        let mut put =
-            self.prepare_put(name, None, &definition, given.client_secret.as_ref()).await?;
-        put.enabled = given.enabled.unwrap_or(true);
-        self.put(call, put).await
+        Ok((name, definition))
     }
 
     /// Updates the given fields of a provider. Revokes its sessions if it no longer authenticates people, or if

@@ -17,13 +17,7 @@ impl Sinks {
         sink: Option<&SinkId>,
         filter: &SinkFilter,
     ) -> Result<(), Error> {
-        let invalid = |list: &str, at: usize, why: String| {
-            Err(Error::field("invalid_filter", &format!("/filter/{list}/{at}"), why))
-        };
-        if let Some(at) = filter.collections.iter().position(|name| name.contains(':')) {
-            let why = "a collection can't contain ':'; it is the part of a document's key before the first ':'";
-            return invalid("collections", at, why.to_owned());
-        }
+        check_collections(filter)?;
         if filter.app_ids.is_empty() {
             return Ok(());
         }
@@ -42,4 +36,17 @@ impl Sinks {
         }
         Ok(())
     }
+}
+
+/// Rejects a collection that no document can be in.
+pub(super) fn check_collections(filter: &SinkFilter) -> Result<(), Error> {
+    if let Some(at) = filter.collections.iter().position(|name| name.contains(':')) {
+        let why = "a collection can't contain ':'; it is the part of a document's key before the first ':'";
+        return invalid("collections", at, why.to_owned());
+    }
+    Ok(())
+}
+
+fn invalid(list: &str, at: usize, why: String) -> Result<(), Error> {
+    Err(Error::field("invalid_filter", &format!("/filter/{list}/{at}"), why))
 }
