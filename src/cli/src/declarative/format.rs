@@ -1,0 +1,247 @@
+//! The YAML format of configuration files, and its JSON Schema.
+//!
+//! Field names are the API's. A type of its own exists only if no request has exactly the fields that can be managed.
+
+use std::collections::BTreeMap;
+
+use peat_gateway_api_types::{
+    BindingSubject, CertificateSettings, Credentials, EnrollmentBody, Filter, HistoryRetentionBody,
+    OidcSettings, OrderView, PayloadView, Policy, QuotasPatch, RedactedFields, RuleBody,
+    SamlSettings, SinkType, Start, Status, UsedFor,
+};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Value, json};
+use serde_saphyr::Spanned;
+use utoipa::{PartialSchema as _, ToSchema};
+
+use super::secret::{CredentialName, SecretRef};
+
+/// A list of resources with their lines. `None` means that the file doesn't manage this kind of resource.
+pub(super) type List<T> = Option<Vec<Spanned<T>>>;
+
+/// The configuration of a peat-gateway cluster, or a part of it, for `peat-gateway diff` and `peat-gateway apply`.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Document {
+    /// The version of this format: 1.
+    #[schema(minimum = 1, maximum = 1)]
+    pub(super) version: u32,
+    /// Whether the files list every organization of the cluster, so that `--prune` deletes the others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) all_organizations: bool,
+    /// The resources that belong to no organization.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) platform: Option<Platform>,
+    /// The organizations, each with its resources.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Organization>>)]
+    pub(super) organizations: List<Organization>,
+}
+
+/// The resources that belong to no organization. An omitted list is not managed.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Platform {
+    /// The platform's identity providers, except the one in the nodes' configuration.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Provider>>)]
+    pub(super) providers: List<Provider>,
+    /// The bindings of platform roles.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<RoleBinding>>)]
+    pub(super) role_bindings: List<RoleBinding>,
+}
+
+/// An organization. An omitted setting or list is not managed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Organization {
+    /// The organization's ID, which identifies it.
+    pub(super) org_id: String,
+    /// The organization's display name. A new organization defaults to its ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) display_name: Option<String>,
+    /// The organization's quotas. A quota that is omitted here has its default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) quotas: Option<QuotasPatch>,
+    /// The limits on the history of the organization's documents. With `{}`, all history is kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) history_retention: Option<HistoryRetentionBody>,
+    /// Whether dangerous actions require a second person's approval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) two_person_rule: Option<bool>,
+    /// The organization's formations.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Formation>>)]
+    pub(super) formations: List<Formation>,
+    /// The organization's identity providers.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Provider>>)]
+    pub(super) providers: List<Provider>,
+    /// The organization's admission rules. Each is identified by its `label`, which is required.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<RuleBody>>)]
+    pub(super) rules: List<RuleBody>,
+    /// The organization's sinks.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Sink>>)]
+    pub(super) sinks: List<Sink>,
+    /// The bindings of roles in the organization.
+    #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<RoleBinding>>)]
+    pub(super) role_bindings: List<RoleBinding>,
+}
+
+/// A formation. The gateway generates the root of trust of a new one. An omitted field has its default.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Formation {
+    /// The formation's ID, which identifies it.
+    pub(super) app_id: String,
+    /// Determines what a device needs to enroll. Default: `Controlled`.
+    #[serde(default)]
+    pub(super) enrollment_policy: Policy,
+    /// Whether the gateway observes the mesh. Default: `active`.
+    #[serde(default = "active")]
+    pub(super) status: Status,
+    /// Mesh nodes to dial: `host:port` or `name@host:port`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) static_peers: Vec<String>,
+    /// The settings for certificates and mesh access.
+    #[serde(default)]
+    pub(super) enrollment: EnrollmentBody,
+    /// Whether the formation uses `PEAT_MESH_SHARED_PORT`. Can't be changed later.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) shared_port: bool,
+}
+
+/// An identity provider, with exactly one of `oidc`, `saml` and `certificate`. An omitted field has its default.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Provider {
+    /// The provider's ID, which identifies it.
+    pub(super) idp_id: String,
+    /// The provider's name on the sign-in page. Default: the ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) display_name: Option<String>,
+    /// Whether the provider's credentials are accepted. Default: true.
+    #[serde(default = "yes")]
+    pub(super) enabled: bool,
+    /// Whom the provider authenticates. Default: people and devices.
+    #[serde(default = "everyone")]
+    pub(super) used_for: Vec<UsedFor>,
+    /// The settings of an OpenID Connect provider.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) oidc: Option<OidcSettings>,
+    /// The settings of a SAML 2.0 provider.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) saml: Option<SamlSettings>,
+    /// The settings for client certificates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) certificate: Option<CertificateSettings>,
+    /// The OpenID Connect client secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) client_secret: Option<SecretRef>,
+}
+
+/// A sink. An omitted field has its default.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Sink {
+    /// The sink's name, which identifies it regardless of letter case.
+    pub(super) name: String,
+    /// Whether events are delivered. Default: true.
+    #[serde(default = "yes")]
+    pub(super) enabled: bool,
+    /// The kind of destination, with its settings. The kind can't be changed later.
+    pub(super) sink_type: SinkType,
+    /// References to the sink's credentials.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(value_type = Credentials)]
+    pub(super) credentials: BTreeMap<CredentialName, SecretRef>,
+    /// Selects the events that the sink receives.
+    #[serde(default)]
+    pub(super) filter: Filter,
+    /// The position at which a new sink starts. It is neither compared nor exported. Default: `now`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) start: Option<Start>,
+    /// Whether an event that the sink rejected blocks later events of the same document. Default: `strict`.
+    #[serde(default = "strict")]
+    pub(super) order: OrderView,
+    /// The number of failed attempts after which an event is dead-lettered. Default: 16, provided that other events
+    /// were delivered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) attempts_max: Option<u32>,
+    /// Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Default: true.
+    #[serde(default = "yes")]
+    pub(super) unwrap_value: bool,
+    /// How events describe their documents. Default: `patches`.
+    #[serde(default)]
+    pub(super) payload: PayloadView,
+    /// The fields to drop or hash.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) redact: Option<RedactedFields>,
+}
+
+/// A role granted to a user or a group. All fields together identify it.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RoleBinding {
+    /// The role name, as listed by `GET /access/roles`.
+    pub(super) role: String,
+    /// The user or group.
+    pub(super) subject: BindingSubject,
+    /// Restricts the role to this formation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) app_id: Option<String>,
+}
+
+/// Reads a key without a value as an empty list, which is what remains after its last item is removed.
+fn list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<List<T>, D::Error> {
+    Ok(Some(List::<T>::deserialize(from)?.unwrap_or_default()))
+}
+
+fn yes() -> bool {
+    true
+}
+
+fn active() -> Status {
+    Status::Active
+}
+
+fn strict() -> OrderView {
+    OrderView::Strict
+}
+
+/// Returns all uses of a provider, in the order that the gateway stores them.
+pub(super) fn everyone() -> Vec<UsedFor> {
+    vec![UsedFor::People, UsedFor::Devices]
+}
+
+/// Returns the JSON Schema of a [`Document`].
+pub(super) fn schema() -> String {
+    let mut referenced = Vec::new();
+    Document::schemas(&mut referenced);
+    let mut definitions = json!(referenced.into_iter().collect::<BTreeMap<_, _>>());
+    // The API's `Credentials` provides the names, but a file holds references instead of values.
+    let credentials = definitions["Credentials"]["properties"].as_object_mut();
+    for field in credentials.into_iter().flat_map(|fields| fields.values_mut()) {
+        let description = field["description"].take();
+        *field = json!({ "$ref": "#/$defs/SecretRef", "description": description });
+    }
+    definitions["RuleBody"]["required"] = json!(["label"]);
+    // These descriptions are about requests, in which omitting a field means something else.
+    for (name, description) in [
+        ("Credentials", "References to a sink's credentials."),
+        ("EnrollmentBody", "Settings for certificates and mesh access."),
+        ("HistoryRetentionBody", "Limits on document history, beyond which it is deleted."),
+        ("QuotasPatch", "An organization's quotas."),
+    ] {
+        definitions[name]["description"] = description.into();
+    }
+    let mut schema: Value = json!(Document::schema());
+    schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
+    schema["title"] = "peat-gateway configuration".into();
+    schema["$defs"] = definitions;
+    format!("{schema:#}\n").replace("#/components/schemas/", "#/$defs/")
+}

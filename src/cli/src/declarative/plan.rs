@@ -1,0 +1,284 @@
+//! Compares the files with the cluster, and lists the changes that make them equal.
+
+use std::collections::BTreeSet;
+
+use peat_gateway_api_types::{HistoryRetentionBody, RuleBody, RuleEffect};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::files::{Declared, Desired};
+use super::live::{Live, Stored};
+use super::resource::{Fields, Kind, Resource, Spec};
+
+/// What happens to one resource.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Action<'s> {
+    Create(&'s Declared),
+    Update(&'s Declared, &'s Stored),
+    Delete(&'s Stored),
+}
+
+/// A field whose value differs. `Null` means that it isn't set.
+#[derive(Debug, Serialize)]
+pub(super) struct FieldChange {
+    pub(super) field: String,
+    pub(super) from: Value,
+    pub(super) to: Value,
+}
+
+/// One step of a plan.
+#[derive(Debug)]
+pub(super) struct Change<'s> {
+    pub(super) action: Action<'s>,
+    pub(super) fields: Vec<FieldChange>,
+    /// Whether the resource's secrets are read and sent.
+    pub(super) sends_secrets: bool,
+    /// Why the change can't be made in place, and what to do instead.
+    pub(super) conflict: Option<String>,
+}
+
+/// The differences between the files and the cluster.
+#[derive(Debug)]
+pub(super) struct Plan<'s> {
+    /// In the order of execution.
+    pub(super) changes: Vec<Change<'s>>,
+    /// The resources that would be deleted with `--prune`.
+    pub(super) undeclared: Vec<&'s Stored>,
+    /// The secrets that are set in both, and whose values may differ: the resource, and the field.
+    pub(super) uncompared: Vec<(&'s Resource, String)>,
+}
+
+/// The options that determine which changes are planned.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Options {
+    pub(super) prune: bool,
+    pub(super) update_secrets: bool,
+}
+
+impl<'s> Plan<'s> {
+    pub(super) fn new(desired: &'s Desired, live: &'s Live, options: Options) -> Self {
+        let (mut changes, mut uncompared) = (Vec::new(), Vec::new());
+        for declared in &desired.resources {
+            let resource = &declared.resource;
+            let mut change = match live.resources.get(&resource.key()) {
+                Some(stored) => update(declared, stored, options.update_secrets),
+                None if is_initial(&resource.spec) => continue,
+                None => create(declared),
+            };
+            change.conflict = change.conflict.or_else(|| misordered(declared, desired, live));
+            if !change.sends_secrets {
+                uncompared.extend(resource.secrets().into_iter().map(|(path, _)| (resource, path)));
+            }
+            let is_equal = matches!(change.action, Action::Update(..)) && change.fields.is_empty();
+            if !is_equal || change.sends_secrets || change.conflict.is_some() {
+                changes.push(change);
+            }
+        }
+        let mut undeclared: Vec<_> = (live.resources.iter())
+            .filter(|(key, _)| desired.covered.contains(&key.scope) && desired.get(key).is_none())
+            .map(|(_, stored)| stored)
+            .collect();
+        if options.prune {
+            changes.extend(undeclared.drain(..).map(|stored| Change {
+                action: Action::Delete(stored),
+                fields: Vec::new(),
+                sends_secrets: false,
+                conflict: None,
+            }));
+        }
+        changes.sort_by_key(Change::phase);
+        Self { changes, undeclared, uncompared }
+    }
+}
+
+impl<'s> Change<'s> {
+    /// Returns the resource as it will be, or as it was if it is deleted.
+    pub(super) fn resource(&self) -> &'s Resource {
+        match self.action {
+            Action::Create(declared) | Action::Update(declared, _) => &declared.resource,
+            Action::Delete(stored) => &stored.resource,
+        }
+    }
+
+    pub(super) fn declared(&self) -> Option<&'s Declared> {
+        match self.action {
+            Action::Create(declared) | Action::Update(declared, _) => Some(declared),
+            Action::Delete(_) => None,
+        }
+    }
+
+    pub(super) fn stored(&self) -> Option<&'s Stored> {
+        match self.action {
+            Action::Update(_, stored) | Action::Delete(stored) => Some(stored),
+            Action::Create(_) => None,
+        }
+    }
+
+    pub(super) fn verb(&self) -> &'static str {
+        match self.action {
+            Action::Create(_) => "create",
+            Action::Update(..) => "update",
+            Action::Delete(_) => "delete",
+        }
+    }
+
+    /// Returns whether a field or a group of fields, such as `quotas`, changes.
+    pub(super) fn touches(&self, name: &str) -> bool {
+        self.fields.iter().any(|change| {
+            change
+                .field
+                .strip_prefix(name)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        })
+    }
+
+    /// Returns whether the change makes the gateway delete document history that it has kept so far.
+    pub(super) fn deletes_history(&self) -> bool {
+        match (self.stored().map(|stored| &stored.resource.spec), &self.resource().spec) {
+            (Some(Spec::HistoryRetention(from)), Spec::HistoryRetention(to)) => {
+                to.is_stricter_than(Some(from))
+            }
+            _ => false,
+        }
+    }
+
+    /// Prefixes a problem with the resource's name and, unless it is deleted, its position.
+    pub(super) fn problem(&self, why: impl std::fmt::Display) -> String {
+        match self.declared() {
+            Some(declared) => declared.problem(why),
+            None => format!("{}, which is not in the files: {why}", self.resource()),
+        }
+    }
+
+    /// Orders the changes so that a resource exists before it is referred to, and so that stopping halfway loses
+    /// nothing: deletions are last, and a deny rule is created before and deleted after the allow rules.
+    fn phase(&self) -> (bool, i8, bool) {
+        let resource = self.resource();
+        let denies = matches!(&resource.spec, Spec::Rule(rule) if rule.effect == RuleEffect::Deny);
+        match self.action {
+            Action::Delete(_) => (true, -(resource.kind() as i8), denies),
+            _ => (false, resource.kind() as i8, !denies),
+        }
+    }
+}
+
+/// Returns whether a setting has the value that a new organization starts with.
+fn is_initial(spec: &Spec) -> bool {
+    match spec {
+        Spec::HistoryRetention(limits) => *limits == HistoryRetentionBody::default(),
+        Spec::TwoPersonRule(enabled) => !enabled,
+        _ => false,
+    }
+}
+
+fn create(declared: &Declared) -> Change<'_> {
+    let resource = &declared.resource;
+    Change {
+        action: Action::Create(declared),
+        fields: differences(&Fields::new(), &resource.fields()),
+        sends_secrets: !resource.secrets().is_empty(),
+        conflict: None,
+    }
+}
+
+fn update<'s>(declared: &'s Declared, stored: &'s Stored, update_secrets: bool) -> Change<'s> {
+    let resource = &declared.resource;
+    let mut fields = differences(&stored.resource.fields(), &resource.fields());
+    fields.retain(|change| !(change.to.is_null() && resource.keeps_omitted(&change.field)));
+    let action = Action::Update(declared, stored);
+    let mut change = Change { action, fields, sends_secrets: false, conflict: None };
+    // The gateway never sends a stored secret to a new server, so a new destination needs the secrets again.
+    let moves =
+        ["sink_type", "oidc.issuer_url", "oidc.ca_pem"].iter().any(|one| change.touches(one));
+    change.sends_secrets = change.touches("credentials")
+        || ((update_secrets || moves || change.touches("client_secret"))
+            && !resource.secrets().is_empty());
+    change.conflict = immutable(&stored.resource.spec, &resource.spec).map(|what| {
+        format!("{what}; restore it in the file, or delete the resource yourself and apply again")
+    });
+    change
+}
+
+/// Returns the fields that differ, ordered by path.
+pub(super) fn differences(from: &Fields, to: &Fields) -> Vec<FieldChange> {
+    let paths: BTreeSet<_> = from.keys().chain(to.keys()).collect();
+    let value = |fields: &Fields, path: &String| fields.get(path).cloned().unwrap_or_default();
+    (paths.into_iter().filter(|path| from.get(*path) != to.get(*path)))
+        .map(|path| FieldChange {
+            field: path.clone(),
+            from: value(from, path),
+            to: value(to, path),
+        })
+        .collect()
+}
+
+/// Describes a difference that no request can make. Recreating the resource would lose a root of trust, a cursor or
+/// role bindings, so that is left to a person.
+fn immutable(from: &Spec, to: &Spec) -> Option<&'static str> {
+    use std::mem::discriminant;
+    match (from, to) {
+        (Spec::Formation(from), Spec::Formation(to)) if from.shared_port != to.shared_port => {
+            Some("shared_port can't be changed")
+        }
+        (Spec::Provider(from), Spec::Provider(to)) if from.settings().0 != to.settings().0 => {
+            Some("a provider's kind can't be changed")
+        }
+        (Spec::Provider(from), Spec::Provider(to))
+            if from.client_secret.is_some() && to.client_secret.is_none() =>
+        {
+            Some("client_secret can't be removed")
+        }
+        (Spec::Sink(from), Spec::Sink(to))
+            if discriminant(&from.sink_type) != discriminant(&to.sink_type) =>
+        {
+            Some("a sink's type can't be changed")
+        }
+        (Spec::Sink(from), Spec::Sink(to))
+            if to.credentials.is_empty()
+                && !from.credentials.is_empty()
+                && !from.has_credential("signing_secret")
+                && !from.has_credential("hash_key") =>
+        {
+            Some("a sink's last credential can't be removed")
+        }
+        _ => None,
+    }
+}
+
+/// Reports an allow rule that the files list before one that the gateway would evaluate first. Among equal
+/// priorities the older rule decides what a device is granted, and no request changes a rule's age.
+fn misordered(declared: &Declared, desired: &Desired, live: &Live) -> Option<String> {
+    let rule = allow_rule(declared)?;
+    let id = |one: &Declared| live.resources.get(&one.resource.key()).map(|stored| &stored.id);
+    let grant =
+        |rule: &RuleBody| json!([rule.tier, rule.permissions, rule.certificate_validity_ms]);
+    let overlap = |a: &Option<String>, b: &Option<String>| a.is_none() || b.is_none() || a == b;
+    let later = desired.resources.iter().skip_while(|one| !std::ptr::eq(*one, declared)).skip(1);
+    let mut siblings = later.filter(|one| one.resource.org == declared.resource.org);
+    let older = siblings.find(|one| {
+        allow_rule(one).is_some_and(|other| {
+            other.priority == rule.priority
+                && overlap(&other.app_id, &rule.app_id)
+                && overlap(&other.idp_id, &rule.idp_id)
+                && id(one).is_some_and(|other| id(declared).is_none_or(|own| other < own))
+                && grant(other) != grant(rule)
+        })
+    })?;
+    Some(format!(
+        "it is listed before {} ({}), which has the same priority but is older and therefore evaluated first; give \
+         them different priorities, or swap them",
+        older.resource, older.source
+    ))
+}
+
+fn allow_rule(declared: &Declared) -> Option<&RuleBody> {
+    match &declared.resource.spec {
+        Spec::Rule(rule) if rule.effect == RuleEffect::Allow => Some(rule),
+        _ => None,
+    }
+}
+
+/// Returns whether deleting this kind of resource destroys a root of trust.
+pub(super) fn holds_root_of_trust(kind: Kind) -> bool {
+    matches!(kind, Kind::Organization | Kind::Formation)
+}

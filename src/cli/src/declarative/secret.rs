@@ -1,0 +1,172 @@
+//! References to secrets. A configuration file never holds a value, and no error quotes one.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+
+use peat_gateway_api_types::Credentials;
+use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_config::{Environment as _, Process, read_path};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Map, Value, json};
+use sha2::{Digest as _, Sha256};
+use utoipa::{PartialSchema as _, ToSchema};
+use zeroize::Zeroizing;
+
+/// Length of the checksum in an exported variable's name, in bytes.
+const CHECKSUM_BYTES: usize = 4;
+
+/// Where `apply` reads a secret, on the machine that runs it.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum SecretRef {
+    /// The name of an environment variable.
+    Env(String),
+    /// The path of a file, relative to the configuration file.
+    File(String),
+}
+
+impl<'de> Deserialize<'de> for SecretRef {
+    // The derived implementation would quote a secret that was written in place of its reference.
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let value = Value::deserialize(from)?;
+        let only = value.as_object().filter(|map| map.len() == 1).and_then(|map| map.iter().next());
+        match only.map(|(key, value)| (key.as_str(), value.as_str().map(trim))) {
+            Some(("env", Some(name))) if is_variable_name(name) => Ok(Self::Env(name.to_owned())),
+            Some(("file", Some(path))) if !path.is_empty() => Ok(Self::File(path.to_owned())),
+            _ => Err(D::Error::custom(
+                "a secret must be a reference: `{env: VARIABLE_NAME}` or `{file: PATH}`",
+            )),
+        }
+    }
+}
+
+fn is_variable_name(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
+impl fmt::Display for SecretRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Env(name) => write!(f, "the variable {name}"),
+            Self::File(path) => write!(f, "the file {path}"),
+        }
+    }
+}
+
+impl SecretRef {
+    /// Returns the reference that `export` writes. It depends only on names, so every cluster exports the same one.
+    pub(super) fn exported(org: Option<&str>, noun: &str, name: &str, field: &str) -> Self {
+        let owner: Vec<_> = org.into_iter().chain([noun, name]).map(variable_part).collect();
+        Self::Env(format!("SECRET__{}__{}", owner.join("__"), field.to_ascii_uppercase()))
+    }
+
+    /// Reads the secret. `directory` is the base of a relative path.
+    pub(super) fn read(&self, directory: &Path) -> Result<Zeroizing<String>, String> {
+        let text = Zeroizing::new(match self {
+            Self::Env(name) => {
+                Process.variables().remove(name).ok_or_else(|| format!("{self} is not set"))?
+            }
+            Self::File(path) => {
+                let path = read_path(path).map_err(|why| format!("{self} is {why}"))?;
+                let path = directory.join(path);
+                Process
+                    .read_file(&path)
+                    .map_err(|error| format!("could not read {}: {error}", path.display()))?
+            }
+        });
+        match trim(&text) {
+            "" => Err(format!("{self} is empty")),
+            secret => Ok(Zeroizing::new(secret.to_owned())),
+        }
+    }
+}
+
+/// Converts a name to a part of a variable's name. A name that the conversion can't represent gets a checksum, so
+/// that `a-b`, `a_b` and `A-b` never share a secret.
+fn variable_part(name: &str) -> String {
+    let words =
+        name.split(|one: char| !one.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let mut words: Vec<String> = words.map(str::to_ascii_uppercase).collect();
+    if words.join("-").to_ascii_lowercase() != name {
+        let hash = Sha256::digest(name);
+        words.push(hex::encode_upper(&hash[..CHECKSUM_BYTES]));
+    }
+    words.join("_")
+}
+
+/// The name of a field of the API's [`Credentials`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(transparent)]
+pub(super) struct CredentialName(pub(super) String);
+
+impl<'de> Deserialize<'de> for CredentialName {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let (name, schema) = (String::deserialize(from)?, json!(Credentials::schema()));
+        let fields = schema["properties"].as_object().into_iter().flat_map(Map::keys);
+        let known: Vec<&str> = fields.map(String::as_str).collect();
+        if known.contains(&name.as_str()) {
+            return Ok(Self(name));
+        }
+        let known = known.join(", ");
+        Err(D::Error::custom(format!("unknown credential `{name}`, expected one of {known}")))
+    }
+}
+
+/// Reads a sink's credentials, or returns one problem for each that can't be read.
+pub(super) fn read_credentials(
+    references: &BTreeMap<CredentialName, SecretRef>,
+    directory: &Path,
+) -> Result<Credentials, Vec<String>> {
+    let (mut fields, mut problems) = (Map::new(), Vec::new());
+    for (CredentialName(name), reference) in references {
+        let value = reference.read(directory).and_then(|text| match name.as_str() {
+            "headers" => headers(&text)
+                .ok_or_else(|| format!("{reference} must contain one `Name: value` per line")),
+            _ => Ok(text.as_str().into()),
+        });
+        let hint = match name.as_str() {
+            "signing_secret" | "hash_key" => {
+                "; provide it, or remove the field to let the gateway keep or generate it"
+            }
+            _ => "",
+        };
+        match value {
+            Ok(value) => drop(fields.insert(name.clone(), value)),
+            Err(why) => problems.push(format!("credentials.{name}: {why}{hint}")),
+        }
+    }
+    if !problems.is_empty() {
+        return Err(problems);
+    }
+    serde_json::from_value(fields.into()).map_err(|_| vec!["invalid credentials".to_owned()])
+}
+
+/// Parses HTTP headers. They are one secret, because the API doesn't return their names.
+fn headers(text: &str) -> Option<Value> {
+    let mut headers = Map::new();
+    for line in text.lines().map(trim).filter(|line| !line.is_empty()) {
+        let (name, value) = line.split_once(':')?;
+        if headers.insert(trim(name).to_owned(), trim(value).into()).is_some() {
+            return None;
+        }
+    }
+    Some(headers.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn different_names_never_share_a_variable() {
+        let names = ["a-b", "a_b", "A-b", "a--b", "a b", "ä-b", "ö-b", "a-b-"];
+        let parts: BTreeSet<_> = names.into_iter().map(variable_part).collect();
+        assert_eq!(parts.len(), names.len(), "{parts:?}");
+        assert!(parts.iter().all(|part| is_variable_name(part) && !part.contains("__")));
+        assert_eq!(variable_part("a-b"), "A_B");
+    }
+}

@@ -1,0 +1,314 @@
+//! Makes one change through the API.
+
+use std::time::Duration;
+
+use peat_gateway_api_types::{
+    ActApprovalBody, ApprovalAct, BindingBody, Credentials, FormationBody, FormationPatch,
+    NewOrganization, OrganizationPatch, ProviderBody, SinkBody, SinkPatch, Status, TwoPersonRule,
+};
+use peat_gateway_client::{Client, Error, Request, requests};
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use super::Confirmations;
+use super::format::{Formation, Organization, Provider, Sink};
+use super::live::Stored;
+use super::plan::{Action, Change};
+use super::resource::{Resource, Spec};
+use super::secret::read_credentials;
+
+/// Delay after creating a rule. Rule IDs order rules of equal priority, but are random within one millisecond.
+const RULE_SPACING: Duration = Duration::from_millis(1);
+
+/// The secrets that one change sends.
+#[derive(Default)]
+pub(super) struct Secrets {
+    credentials: Option<Credentials>,
+    client_secret: Option<Zeroizing<String>>,
+}
+
+impl Secrets {
+    /// Reads the secrets of a change, or returns one problem for each that can't be read.
+    pub(super) fn read(change: &Change<'_>) -> Result<Self, Vec<String>> {
+        let mut secrets = Self::default();
+        let Some(declared) = change.declared().filter(|_| change.sends_secrets) else {
+            return Ok(secrets);
+        };
+        let directory = declared.source.directory();
+        match &declared.resource.spec {
+            Spec::Sink(sink) => {
+                secrets.credentials = Some(read_credentials(&sink.credentials, directory)?);
+            }
+            Spec::Provider(provider) => {
+                let secret = provider.client_secret.as_ref().map(|one| one.read(directory));
+                secrets.client_secret =
+                    secret.transpose().map_err(|why| vec![format!("client_secret: {why}")])?;
+            }
+            _ => {}
+        }
+        Ok(secrets)
+    }
+}
+
+/// The result of a change that didn't fail.
+#[derive(Debug)]
+pub(super) enum Written {
+    Applied,
+    /// The two-person rule blocks the change. The text says what has to happen.
+    Pending(String),
+}
+
+/// Makes a change, or requests a second person's approval for it.
+pub(super) async fn write(
+    client: &Client,
+    change: &Change<'_>,
+    secrets: &Secrets,
+    confirmed: Confirmations,
+) -> Result<Written, Error> {
+    let resource = change.resource();
+    let writer = Writer { client, change, org: resource.org.as_deref().unwrap_or_default() };
+    let result = match change.action {
+        Action::Delete(stored) => writer.delete(stored).await,
+        _ => writer.put(secrets, confirmed).await,
+    };
+    let (org, act) = match &resource.spec {
+        Spec::Organization(own) => (own.org_id.as_str(), ApprovalAct::DeleteOrganization),
+        &Spec::HistoryRetention(retention) => (writer.org, ApprovalAct::LimitHistory { retention }),
+        _ => (writer.org, ApprovalAct::LiftRule),
+    };
+    match result {
+        Err(error) if error.code() == Some("approval_required") => {
+            request_approval(client, org, act).await.map(Written::Pending)
+        }
+        result => result.map(|()| Written::Applied),
+    }
+}
+
+/// Requests an approval, unless the caller already has an open request. Returns what has to happen next.
+async fn request_approval(client: &Client, org: &str, act: ApprovalAct) -> Result<String, Error> {
+    let principal = client.call(requests::get_session()).await?.holder.principal;
+    let open = client.list(requests::list_approvals(org)).await?.decode()?;
+    let own =
+        open.into_iter().find(|one| one.requested_by == principal && json!(one.act) == json!(act));
+    let body = ActApprovalBody { act, reason: "requested by `peat-gateway apply`".to_owned() };
+    let approval = match own {
+        Some(approval) => Ok(approval),
+        None => client.call(requests::request_approval(org, &body)).await,
+    };
+    match approval {
+        Ok(approval) => Ok(format!(
+            "a second person must run `peat-gateway approval approve {} --org {org}`; then apply again",
+            approval.approval_id
+        )),
+        Err(error) if error.code() == Some("person_needed") => {
+            Ok("it needs a second person's approval, which only people can request; sign in with \
+             `peat-gateway login` and apply again"
+                .to_owned())
+        }
+        Err(error) => Err(error),
+    }
+}
+
+struct Writer<'w> {
+    client: &'w Client,
+    change: &'w Change<'w>,
+    /// Empty for the platform.
+    org: &'w str,
+}
+
+impl Writer<'_> {
+    /// Sends a request on the condition that the resource is still as the plan saw it.
+    async fn send<T>(&self, request: Request<T>) -> Result<(), Error> {
+        let revision = self.change.stored().and_then(|stored| stored.revision);
+        Box::pin(self.client.send(request.if_match(revision))).await.map(drop)
+    }
+
+    async fn delete(&self, Stored { resource, id, .. }: &Stored) -> Result<(), Error> {
+        let org = self.org;
+        match resource.spec {
+            Spec::Organization(_) => self.send(requests::delete_organization(id)).await,
+            Spec::Formation(_) => self.send(requests::delete_formation(org, id)).await,
+            Spec::Provider(_) if org.is_empty() => {
+                self.send(requests::delete_provider_of_platform(id)).await
+            }
+            Spec::Provider(_) => self.send(requests::delete_provider(org, id)).await,
+            Spec::Rule(_) => self.send(requests::delete_rule(org, id)).await,
+            Spec::Sink(_) => self.send(requests::delete_sink(org, id)).await,
+            Spec::RoleBinding(_) => self.send(requests::delete_binding(id)).await,
+            // These are settings, so no list covers them.
+            Spec::HistoryRetention(_) | Spec::TwoPersonRule(_) => Ok(()),
+        }
+    }
+
+    async fn put(&self, secrets: &Secrets, confirmed: Confirmations) -> Result<(), Error> {
+        let (org, resource) = (self.org, self.change.resource());
+        match (&resource.spec, self.change.stored()) {
+            (Spec::Organization(organization), _) => self.organization(organization).await,
+            (Spec::Formation(formation), _) => self.formation(formation, confirmed).await,
+            (Spec::Provider(provider), _) => self.provider(provider, secrets).await,
+            (Spec::Sink(sink), _) => self.sink(sink, secrets).await,
+            (Spec::Rule(rule), Some(stored)) => {
+                self.send(requests::replace_rule(org, &stored.id, rule)).await
+            }
+            (Spec::Rule(rule), None) => {
+                self.send(requests::create_rule(org, rule)).await?;
+                tokio::time::sleep(RULE_SPACING).await;
+                Ok(())
+            }
+            (Spec::RoleBinding(binding), _) => {
+                let body = BindingBody {
+                    subject: binding.subject.clone(),
+                    role: binding.role.clone(),
+                    org_id: resource.org.clone(),
+                    app_id: binding.app_id.clone(),
+                    dry_run: None,
+                };
+                self.send(requests::create_binding(&body)).await
+            }
+            (Spec::HistoryRetention(_), _) if resource.fields().is_empty() => {
+                self.send(requests::delete_history_retention(org)).await
+            }
+            (Spec::HistoryRetention(limits), _) => {
+                self.send(requests::set_history_retention(org, limits)).await
+            }
+            (&Spec::TwoPersonRule(enabled), _) => {
+                self.send(requests::set_two_person_rule(org, &TwoPersonRule { enabled })).await
+            }
+        }
+    }
+
+    /// Returns a value if its field changes. Restating a value could need a permission that the caller lacks.
+    fn changed<T: Clone>(&self, field: &str, value: &T) -> Option<T> {
+        self.change.touches(field).then(|| value.clone())
+    }
+
+    async fn organization(&self, organization: &Organization) -> Result<(), Error> {
+        let Organization { org_id, display_name, quotas, .. } = organization;
+        if self.change.stored().is_none() {
+            let body = NewOrganization {
+                org_id: org_id.clone(),
+                display_name: display_name.as_ref().unwrap_or(org_id).clone(),
+                quotas: quotas.clone(),
+            };
+            return self.send(requests::create_organization(&body)).await;
+        }
+        let patch = OrganizationPatch {
+            display_name: self.changed("display_name", display_name).flatten(),
+            quotas: self.changed("quotas", quotas).flatten(),
+        };
+        self.send(requests::update_organization(org_id, &patch)).await
+    }
+
+    async fn formation(
+        &self,
+        formation: &Formation,
+        confirmed: Confirmations,
+    ) -> Result<(), Error> {
+        let Formation { app_id, enrollment_policy, status, static_peers, enrollment, shared_port } =
+            formation;
+        let is_new = self.change.stored().is_none();
+        if is_new {
+            let body = FormationBody {
+                app_id: app_id.clone(),
+                enrollment_policy: *enrollment_policy,
+                static_peers: static_peers.clone(),
+                enrollment: Some(*enrollment),
+                shared_port: *shared_port,
+                ..FormationBody::default()
+            };
+            self.send(requests::create_formation(self.org, &body)).await?;
+        } else if self.change.fields.iter().any(|one| one.field != "status") {
+            let patch = FormationPatch {
+                enrollment_policy: self.changed("enrollment_policy", enrollment_policy),
+                static_peers: self.changed("static_peers", static_peers),
+                enrollment: self.changed("enrollment", enrollment),
+                disconnect_devices: confirmed.disconnect_devices,
+            };
+            self.send(requests::update_formation(self.org, app_id, &patch)).await?;
+        }
+        let request = match self.changed("status", status) {
+            Some(Status::Suspended) => requests::suspend_formation(self.org, app_id),
+            Some(Status::Active) if !is_new => requests::resume_formation(self.org, app_id),
+            _ => return Ok(()),
+        };
+        self.client.send(request).await.map(drop)
+    }
+
+    async fn provider(&self, provider: &Provider, secrets: &Secrets) -> Result<(), Error> {
+        let stored = self.change.stored().map(|stored| &stored.resource);
+        let (body, id) = (provider_body(provider, stored, secrets), &provider.idp_id);
+        self.send(match (self.org, stored) {
+            ("", None) => requests::create_provider_of_platform(&body),
+            ("", Some(_)) => requests::update_provider_of_platform(id, &body),
+            (org, None) => requests::create_provider(org, &body),
+            (org, Some(_)) => requests::update_provider(org, id, &body),
+        })
+        .await
+    }
+
+    async fn sink(&self, sink: &Sink, secrets: &Secrets) -> Result<(), Error> {
+        let Some(stored) = self.change.stored() else {
+            let request = requests::create_sink(self.org, &sink_body(sink, secrets));
+            let id = self.client.call(request).await?.sink_id;
+            return if sink.enabled {
+                Ok(())
+            } else {
+                self.send(requests::pause_sink(self.org, id)).await
+            };
+        };
+        let patch = SinkPatch {
+            // This also stores a derived name.
+            name: Some(sink.name.clone()),
+            enabled: self.changed("enabled", &sink.enabled),
+            sink_type: self.changed("sink_type", &sink.sink_type),
+            filter: self.changed("filter", &sink.filter),
+            credentials: secrets.credentials.clone(),
+            order: self.changed("order", &sink.order),
+            attempts_max: self.changed("attempts_max", &sink.attempts_max.unwrap_or(0)),
+            unwrap_value: self.changed("unwrap_value", &sink.unwrap_value),
+            payload: self.changed("payload", &sink.payload),
+            redact: self.changed("redact", &sink.redact).map(Option::unwrap_or_default),
+        };
+        self.send(requests::update_sink(self.org, &stored.id, &patch)).await
+    }
+}
+
+/// Returns the request that creates a sink.
+pub(super) fn sink_body(sink: &Sink, secrets: &Secrets) -> SinkBody {
+    SinkBody {
+        name: Some(sink.name.clone()),
+        sink_type: sink.sink_type.clone(),
+        filter: sink.filter.clone(),
+        start: sink.start.unwrap_or_default(),
+        credentials: secrets.credentials.clone(),
+        order: Some(sink.order),
+        attempts_max: sink.attempts_max,
+        unwrap_value: Some(sink.unwrap_value),
+        payload: Some(sink.payload),
+        redact: sink.redact.clone(),
+    }
+}
+
+/// Returns the request that creates a provider or, given the stored one, updates it.
+pub(super) fn provider_body(
+    provider: &Provider,
+    stored: Option<&Resource>,
+    secrets: &Secrets,
+) -> ProviderBody {
+    let (kind, mut settings) = provider.settings();
+    if let Some(Resource { spec: Spec::Provider(old), .. }) = stored {
+        // An update keeps a setting unless it is `null`.
+        for name in old.settings().1.into_keys() {
+            settings.entry(name).or_insert(Value::Null);
+        }
+    }
+    ProviderBody {
+        idp_id: stored.is_none().then(|| provider.idp_id.clone()),
+        kind: stored.is_none().then_some(kind),
+        display_name: provider.display_name.clone(),
+        enabled: Some(provider.enabled),
+        used_for: Some(provider.used_for.clone()),
+        client_secret: secrets.client_secret.as_deref().cloned(),
+        settings,
+    }
+}

@@ -1,0 +1,101 @@
+//! `export`, `diff` and `apply`, run as the real binary against real nodes.
+
+mod fields;
+mod guards;
+mod invalid;
+#[cfg(feature = "oidc")]
+mod people;
+#[cfg(feature = "oidc")]
+mod round_trip;
+
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use crate::support::api::Api;
+use crate::support::cli::{CommandOutput, finish};
+use crate::support::cluster::{ADMIN_TOKEN, Cluster, command};
+use crate::support::ports;
+
+/// A node, and a directory in which an operator runs commands against it.
+struct Site {
+    cluster: Cluster,
+    api: Api,
+    directory: PathBuf,
+    /// The variables that commands see.
+    variables: Vec<(String, String)>,
+}
+
+impl Site {
+    async fn start(has_shared_port: bool) -> Self {
+        let mut cluster = Cluster::prepare(1);
+        cluster.set("PEAT_IDP_ALLOW_PRIVATE", "true");
+        if has_shared_port {
+            cluster.set("PEAT_MESH_SHARED_PORT", &ports::free().to_string());
+        }
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let (api, directory) = (cluster.any(), cluster.directory().join("operator"));
+        std::fs::create_dir(&directory).expect("the directory is created");
+        Self { cluster, api, directory, variables: Vec::new() }
+    }
+
+    fn set(&mut self, name: &str, value: &str) {
+        self.variables.push((name.to_owned(), value.to_owned()));
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        let path = self.directory.join(name);
+        std::fs::create_dir_all(path.parent().expect("a parent")).expect("it is created");
+        std::fs::write(path, content).expect("the file is written");
+    }
+
+    /// Runs a command with the admin token. A trailing `< FILE` provides stdin.
+    fn run(&self, line: &str) -> CommandOutput {
+        self.run_as(ADMIN_TOKEN, line)
+    }
+
+    fn run_as(&self, token: &str, line: &str) -> CommandOutput {
+        let (line, input) = line.split_once(" < ").map_or((line, None), |(a, b)| (a, Some(b)));
+        let mut command = command();
+        command.args(line.split(' ')).current_dir(&self.directory).envs(self.variables.clone());
+        command.env("PEAT_URL", self.cluster.nodes[0].url()).env("PEAT_ADMIN_TOKEN", token);
+        if let Some(name) = input {
+            command.stdin(std::fs::File::open(self.directory.join(name)).expect("the input"));
+        }
+        finish(command)
+    }
+
+    /// Runs a command that must succeed, and returns stdout.
+    #[track_caller]
+    fn ok(&self, line: &str) -> String {
+        let output = self.run(line);
+        assert_eq!(output.code, 0, "{line}: {output:?}");
+        output.stdout
+    }
+
+    /// Returns one field of each item in a list.
+    async fn column(&self, path: &str, field: &str) -> Vec<Value> {
+        let items = self.api.read(path).await;
+        items.as_array().expect("a list").iter().map(|item| item[field].clone()).collect()
+    }
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is missing from:\n{text}");
+    }
+}
+
+#[test]
+#[cfg(feature = "oidc")]
+fn page_on_configuration_as_code_runs_as_written() {
+    const PAGE: &str = "configuration-as-code.md";
+    let page =
+        std::fs::read_to_string(crate::support::root().join("docs/operations").join(PAGE)).unwrap();
+    let (example, _) = page.split_once("```yaml\n").unwrap().1.split_once("```").unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("acme.yaml"), example).unwrap();
+    crate::membership::run_page_in(PAGE, directory.path(), &[]);
+}
