@@ -317,6 +317,12 @@ impl Handle {
         self.parts.check_readiness()
     }
 
+    /// Returns the members' IDs and peer addresses from local state, without calling another node.
+    pub fn peer_addresses(&self) -> Vec<(NodeId, String)> {
+        let membership = self.parts.core.membership();
+        membership.nodes().map(|(id, member)| (NodeId(*id), member.peer_address.clone())).collect()
+    }
+
     /// Returns the member IDs and names known to this node.
     pub fn named_members(&self) -> Vec<(NodeId, String)> {
         self.parts

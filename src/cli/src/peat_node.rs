@@ -58,8 +58,8 @@ impl Settings {
             None => field!(CredentialsView: mesh_addresses).decode(credentials).unwrap_or_default(),
         };
         if addresses.is_empty() {
-            let remedy = "the gateway doesn't know where devices reach it; pass --address HOST:PORT, or set \
-                          PEAT_MESH_BIND and PEAT_MESH_ADVERTISE on the gateway";
+            let remedy = "the gateway doesn't know where devices reach it; pass --address, or set \
+                          PEAT_MESH_ADVERTISE on the gateway";
             return Err(Failure::new(Exit::Usage, remedy));
         }
         if addresses.len() > 1 {

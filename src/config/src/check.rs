@@ -75,6 +75,13 @@ pub(super) fn gateway(given: &mut RawConfig, gateway: &Gateway) {
             ));
         }
     }
+    if gateway.ui_tile_url.as_deref().is_some_and(|url| !is_tile_url(url)) {
+        given.problem(
+            "gateway.ui_tile_url: expected a URL such as https://tiles.example.com/{z}/{x}/{y}.png, with a host \
+             name or IPv4 address, no other placeholder, and no user name or password"
+                .into(),
+        );
+    }
     if let Some(url) = &gateway.http_advertise
         && !has_scheme(url, &["http", "https"])
     {
@@ -85,6 +92,20 @@ pub(super) fn gateway(given: &mut RawConfig, gateway: &Gateway) {
 /// Returns whether `url` has a host and one of these schemes, compared case-insensitively.
 pub(super) fn has_scheme(url: &str, schemes: &[&str]) -> bool {
     Url::parse(url).is_ok_and(|url| schemes.contains(&url.scheme()) && url.has_host())
+}
+
+/// Whether a URL can be the map's tile template. Its host becomes part of the page's content security policy.
+fn is_tile_url(template: &str) -> bool {
+    let is_plain = |host: &str| host.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
+    let is_public = |url: Url| {
+        url.host_str().is_some_and(is_plain)
+            && url.username().is_empty()
+            && url.password().is_none()
+    };
+    has_scheme(template, &["http", "https"])
+        && Url::parse(template).is_ok_and(is_public)
+        && ["{z}", "{x}", "{y}"].iter().all(|placeholder| template.contains(placeholder))
+        && template.matches('{').count() == 3
 }
 
 /// Why a token is invalid. The message reveals nothing about the token.
@@ -160,7 +181,17 @@ pub(super) fn storage(given: &mut RawConfig, storage: &Storage) {
     }
 }
 
-pub(super) fn mesh(given: &mut RawConfig, mesh: &Mesh) {
+pub(super) fn mesh(given: &mut RawConfig, mesh: &mut Mesh) {
+    // Advertised and exposed ports are computed from the slots, so they don't follow a formation to another port.
+    let needs_exact_ports = !mesh.advertise.is_empty() || mesh.service_ports != 0;
+    let is_default = !given.has("mesh.bind") && !needs_exact_ports;
+    if *mesh.port_fallback.get_or_insert(is_default) && needs_exact_ports {
+        given.problem(
+            "mesh.port_fallback: set together with PEAT_MESH_ADVERTISE or PEAT_MESH_SERVICE_PORTS, which \
+             require fixed ports; unset it"
+                .into(),
+        );
+    }
     if let Some(mib) = mesh.memory_budget_mib.filter(|mib| *mib < MEMORY_BUDGET_MIB_MIN) {
         given.problem(format!(
             "mesh.memory_budget_mib: {mib} is below {MEMORY_BUDGET_MIB_MIN}; raise it, or unset it to derive it \
@@ -189,9 +220,12 @@ fn shared_port(given: &mut RawConfig, mesh: &Mesh) {
     }
     let first = mesh.bind.port();
     let last = first.saturating_add(DEDICATED_PORTS_MAX - 1);
+    // With a fallback, a formation avoids the shared port.
+    let is_reserved =
+        |port| first != 0 && mesh.port_fallback != Some(true) && (first..=last).contains(&port);
     match mesh.shared_port {
         Some(0) => given.problem("mesh.shared_port: must not be 0; set a fixed port".into()),
-        Some(port) if first != 0 && (first..=last).contains(&port) => given.problem(format!(
+        Some(port) if is_reserved(port) => given.problem(format!(
             "mesh.shared_port: {port} is reserved for a formation's dedicated port; choose a port outside \
              {first} to {last}"
         )),

@@ -26,6 +26,11 @@ components! {
         /// Directory to serve at `/_/` instead of the embedded UI: `ui/dist/site`, or any directory with an
         /// `index.html`. The directory is read on every request, and all files in it are public.
         ui_dir: Option<PathBuf> = "", "PEAT_UI_DIR", "ui-dir";
+        /// URL of raster tiles for the UI's map, with `{z}`, `{x}` and `{y}`. Browsers load the tiles directly, and
+        /// the URL is public. If unset, the map shows only its built-in outlines.
+        ui_tile_url: Option<String> = "", "PEAT_UI_TILE_URL", "ui-tile-url";
+        /// Attribution that the map shows for the tiles of `ui_tile_url`.
+        ui_tile_credit: Option<String> = "", "PEAT_UI_TILE_CREDIT", "ui-tile-credit";
         /// Admin bearer token, at least 16 bytes long. If unset, only loopback is served. To rotate a token
         /// without downtime, list several, one per line; all of them are accepted.
         admin_token: Option<Secret> = "", "PEAT_ADMIN_TOKEN", "admin-token";
@@ -250,10 +255,13 @@ components! {
         /// port, and later formations use the following ports. A formation's port (`mesh_port`) never changes.
         /// Port 0 picks a port per formation at every startup. Both `0.0.0.0` and `[::]` mean all IPv4 and IPv6
         /// addresses.
-        bind: SocketAddr = "0.0.0.0:0", "PEAT_MESH_BIND", "mesh-bind";
-        /// Comma-separated hosts or `host:port` addresses at which devices reach the gateway, if different from
-        /// `bind`. A port applies to the first formation; the other formations' ports follow it at the same
-        /// offsets as they do locally.
+        bind: SocketAddr = "0.0.0.0:11204", "PEAT_MESH_BIND", "mesh-bind";
+        /// Gives a new formation a free port if its own is in use. The formation keeps that port. Must be the same
+        /// on all nodes. Defaults to true, unless `bind`, `advertise` or `service_ports` is set.
+        port_fallback: Option<bool> = "", "PEAT_MESH_PORT_FALLBACK", "mesh-port-fallback";
+        /// Comma-separated hosts or `host:port` addresses at which devices reach the gateway. A port applies to the
+        /// first formation; the other formations' ports follow it at the same offsets as they do locally. Defaults
+        /// to the address of `bind` or of the network interfaces, and in a cluster to the hosts of the members.
         advertise: Vec<String> = "", "PEAT_MESH_ADVERTISE", "mesh-advertise";
         /// UDP port for all formations that are created with `shared_port`, on the IP address of `bind`. Must be
         /// the same on all nodes, and must not be among the 4,096 ports that start at the port of `bind`.

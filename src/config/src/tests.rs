@@ -176,6 +176,19 @@ fn setting_of_a_missing_feature_is_rejected_with_the_feature_name() {
 }
 
 #[test]
+fn only_the_default_mesh_port_falls_back() {
+    let with = |name, value| FakeEnvironment::default().variable(name, value);
+    let default = with("PEAT_MESH_SHARED_PORT", "11205").load().unwrap().mesh;
+    assert_eq!((default.bind.port(), default.port_fallback), (11204, Some(true)));
+    let advertised = || with("PEAT_MESH_ADVERTISE", "gw.example");
+    for exact in [with("PEAT_MESH_BIND", "0.0.0.0:11204"), advertised()] {
+        assert_eq!(exact.load().unwrap().mesh.port_fallback, Some(false));
+    }
+    let both = advertised().variable("PEAT_MESH_PORT_FALLBACK", "true");
+    assert!(both.problems().contains("require fixed ports"));
+}
+
+#[test]
 fn shared_port_must_be_fixed_and_outside_the_dedicated_range() {
     let with = |port| {
         FakeEnvironment::default()

@@ -102,6 +102,11 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
+    /// Returns the members' IDs and peer addresses without contacting them.
+    fn peer_addresses(&self) -> Vec<(NodeId, String)> {
+        Vec::new()
+    }
+
     /// Returns the members' IDs and names without contacting them.
     fn named_members(&self) -> Vec<(NodeId, String)> {
         Vec::new()
@@ -251,6 +256,10 @@ impl Cluster for Handle {
 
     fn named_members(&self) -> Vec<(NodeId, String)> {
         Handle::named_members(self)
+    }
+
+    fn peer_addresses(&self) -> Vec<(NodeId, String)> {
+        Handle::peer_addresses(self)
     }
 
     fn survey<'a>(

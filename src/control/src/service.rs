@@ -24,7 +24,9 @@ use crate::enrollment::rules::Rules;
 use crate::enrollment::tokens::EnrollmentTokens;
 use crate::enrollment::{Authority, Enrollment, GatewayCertificates, RuleSetCache};
 use crate::flow::EventFlow;
+use crate::flow_history::FlowHistory;
 use crate::formations::Formations;
+use crate::history::History;
 use crate::jobs::Jobs;
 use crate::journal::Journal;
 use crate::keys::Keys;
@@ -60,6 +62,8 @@ pub struct Service(Arc<Resources>);
 pub struct Resources {
     /// Creates, reads, updates and deletes organizations.
     pub organizations: Organizations,
+    /// Reports the size of document history, and sets its retention.
+    pub history: History,
     /// Reports how much of its quotas an organization uses.
     pub quotas: Quotas,
     /// Previews deletions.
@@ -86,6 +90,8 @@ pub struct Resources {
     pub dead_letters: DeadLetters,
     /// Samples and reports the event flow.
     pub flow: EventFlow,
+    /// Records and reports throughput, lag and errors over time.
+    pub flow_history: FlowHistory,
     /// Starts watches, which stream changes to clients.
     pub watches: Watches,
     /// Handles the requests of devices: enrollment and renewal.
@@ -199,6 +205,7 @@ impl Resources {
 
         Self {
             organizations: Organizations::new(store.clone()),
+            history: History::new(store.clone()),
             quotas: Quotas::new(store.clone()),
             deletions: Deletions::new(store.clone()),
             search: ResourceSearch::new(store.clone()),
@@ -207,6 +214,7 @@ impl Resources {
                 keyring.clone(),
                 mesh_node_name.clone(),
                 mesh_addresses,
+                nodes.clone(),
             ),
             presence: Presence::new(store.clone()),
             disconnections: Disconnections::new(store.clone()),
@@ -221,6 +229,7 @@ impl Resources {
                 access_log.clone(),
             ),
             dead_letters: DeadLetters::new(store.clone(), access_log.clone()),
+            flow_history: FlowHistory::new(store.clone(), status.clone(), flow.clone()),
             watches: Watches::new(
                 store.clone(),
                 authenticator.clone(),

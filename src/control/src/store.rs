@@ -148,6 +148,15 @@ impl Store {
         self.cluster.named_members()
     }
 
+    /// Returns this node's peer address and those of the other members, without contacting them.
+    pub(crate) fn peer_addresses(&self) -> (String, Vec<String>) {
+        let (mut own, mut others) = (String::new(), Vec::new());
+        for (id, address) in self.cluster.peer_addresses() {
+            if id == self.node_id() { own = address } else { others.push(address) }
+        }
+        (own, others)
+    }
+
     /// Queries every member for its status.
     pub(crate) async fn members(&self, timeout: Duration) -> Vec<NodeStatus> {
         self.cluster.members(timeout).await

@@ -1,5 +1,7 @@
 //! Sets up this node's HTTP API: authentication, TLS and the service behind the routes.
 
+use std::io::{self, IsTerminal as _, Write as _};
+
 use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens, Ui};
 use peat_gateway_cluster::Handle;
 use peat_gateway_config::{self as config, Config};
@@ -9,7 +11,7 @@ use peat_gateway_control::{Service, Settings, providers};
 use peat_gateway_keys::Keyring;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::ServeError;
 
@@ -23,17 +25,37 @@ pub(super) fn service(config: &Config, handle: &Handle, keyring: &Keyring) -> Se
     };
     let service = Service::new(handle.clone(), keyring.clone(), settings);
     service.port_range.set_exposed(config.mesh.service_ports);
+    if config.mesh.bind.port() == 0 {
+        service.formations.bound_ports().track_ephemeral();
+    } else if config.mesh.port_fallback == Some(true) {
+        service.formations.bound_ports().enable_fallback(&config.gateway.data_dir);
+    }
     if let Some(port) = config.mesh.shared_port {
         service.formations.set_shared_port(port, &config.mesh.shared_advertise);
     }
     service
 }
 
+/// Returns the URL at which people reach the API, without a trailing slash.
+fn public_url(config: &Config) -> &str {
+    let url = config.identity.public_url.as_ref().or(config.gateway.http_advertise.as_ref());
+    url.map_or("", |url| url.trim().trim_end_matches('/'))
+}
+
+/// Logs the UI's address. If the log is redirected, also prints it on the terminal.
+pub(super) fn announce_ui(config: &Config) {
+    let url = format!("{}/_/", public_url(config));
+    info!(%url, "serving the admin UI");
+    if io::stdout().is_terminal() && !io::stderr().is_terminal() {
+        // A terminal that has gone away must not stop the node.
+        drop(writeln!(io::stdout(), "Admin UI: {url}"));
+    }
+}
+
 fn provider_settings(config: &Config) -> providers::Settings {
     let identity = &config.identity;
-    let public_url = identity.public_url.as_ref().or(config.gateway.http_advertise.as_ref());
     providers::Settings {
-        public_url: public_url.map_or("", |url| url.trim().trim_end_matches('/')).to_owned(),
+        public_url: public_url(config).to_owned(),
         allow_private: identity.allow_private,
         client_certificates: identity.client_certificates,
         configured: config.oidc.clone().map(|settings| providers::Configured {

@@ -12,6 +12,7 @@ mod check;
 mod completeness;
 mod expiry;
 mod held;
+mod history_watch;
 mod http;
 mod initialize;
 mod keyring;
@@ -177,19 +178,31 @@ where
     });
     let backups = backup::start(&config, &handle, &registry);
     let observer = observer(&config, &registry, &service, notices.clone())?;
-    let _peer_query_handler = peer_queries::start(&handle, &api_settings, &backups, &observer);
+    let tiles = (config.gateway.ui_tile_url.as_deref(), config.gateway.ui_tile_credit.as_deref());
+    let server = api::Server::new(service.clone(), api_settings.clone(), http_shutdown.clone())
+        .with_map_tiles(tiles.0, tiles.1);
+    let _peer_query_handler =
+        peer_queries::start(&config, &handle, (&server, &api_settings), &backups, &observer);
     let completeness = completeness::watch(service.clone(), registry.clone(), notices.clone());
     let _completeness = AbortOnDropHandle::new(tokio::spawn(completeness));
+    let ports = service.formations.bound_ports().clone().follow();
+    let _ports = AbortOnDropHandle::new(tokio::spawn(ports));
     let _flow = AbortOnDropHandle::new(tokio::spawn(service.flow.clone().run_sampler()));
+    let stop_flow_history = CancellationToken::new();
+    let flow_history =
+        service.flow_history.clone().run(data_dir.clone(), stop_flow_history.clone());
+    let flow_history = AbortOnDropHandle::new(tokio::spawn(flow_history));
     let reload = Reload::new(&config, &handle, &api_settings);
     let reload = reload.run(Duration::from_millis(config.gateway.reload_check_ms));
     let _reload = AbortOnDropHandle::new(tokio::spawn(reload));
-    let mut http =
-        tokio::spawn(api::serve(listener, service.clone(), api_settings, http_shutdown.clone()));
+    let mut http = tokio::spawn(server.serve(listener));
+    http::announce_ui(&config);
     let key_check = initialize::watch_key_check(&handle, &keyring, &notices);
     let held_notices = notices.clone();
     let sink_watch = sink_watch::watch(registry.clone(), notices.clone(), handle.clone());
     let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
+    let history_watch = history_watch::watch(registry.clone(), notices.clone(), handle.clone());
+    let _history_watch = AbortOnDropHandle::new(tokio::spawn(history_watch));
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
     let tasks = leader_tasks::LeaderTasks::new(&config, &service, &notices);
     let providers = service.providers.clone();
@@ -245,6 +258,11 @@ where
     if let Err(failure) = &ended {
         // Log the failure now, because the shutdown may hang on the same fault.
         error!(reason = %failure, "shutting down after a fatal error");
+    }
+    if ended.is_ok() {
+        stop_flow_history.cancel();
+        // A slow disk must not delay the leadership transfer for the sake of the charts.
+        drop(tokio::time::timeout(Duration::from_secs(1), flow_history).await);
     }
     backups.stop().await;
     let running =

@@ -67,8 +67,8 @@ pub struct FormationView {
     pub static_peers: Vec<String>,
     /// The settings for certificates and mesh access.
     pub enrollment: EnrollmentView,
-    /// The UDP port on which the leader listens for this mesh, fixed for the lifetime of the formation; null
-    /// if `PEAT_MESH_BIND` has port 0.
+    /// The UDP port on which the leader listens for this mesh; null if unknown. It is fixed for the lifetime of
+    /// the formation, unless `PEAT_MESH_BIND` has port 0.
     pub mesh_port: Option<u16>,
     /// Whether `mesh_port` is the port that formations share, `PEAT_MESH_SHARED_PORT`.
     #[serde(default)]
@@ -216,6 +216,13 @@ pub struct FormationPatch {
     /// `confirmation_required`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub disconnect_devices: bool,
+}
+
+/// The gateway's public identity in a formation's mesh.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct GatewayIdentity {
+    /// The gateway's endpoint ID, for devices that enroll over the mesh: 64 hexadecimal digits.
+    pub gateway_id: String,
 }
 
 /// The secret credentials that a device uses to join a formation's mesh.

@@ -1,6 +1,9 @@
 //! Formation management. A formation's genesis is encrypted before it is proposed.
 
 mod credentials;
+mod hosts;
+mod joining;
+mod ports;
 mod shared_port;
 
 use std::sync::{Arc, OnceLock};
@@ -25,11 +28,13 @@ use peat_gateway_state::{Command, Outcome, query};
 use zeroize::Zeroizing;
 
 pub use self::credentials::{MeshCredentials, SharedKey};
+pub use self::ports::BoundPorts;
 use crate::access::{Operation, Resource, authorize};
 use crate::disconnections;
 use crate::mesh_address::MeshAddresses;
 use crate::store::Store;
 use crate::unit_checks::check_enrollment;
+use crate::vitals::Nodes;
 use crate::{Call, Error, Kind, Page, Reply, app_id, binding, org_id, seal_domain, unexpected};
 
 /// Maximum number of attempts to generate a genesis with an unused 32-bit mesh ID. After that, the request
@@ -115,6 +120,9 @@ pub struct Formations {
     mesh_node_name: Arc<str>,
     mesh_addresses: Arc<MeshAddresses>,
     shared_port: Arc<OnceLock<MeshAddresses>>,
+    ports: BoundPorts,
+    interfaces: Arc<hosts::Interfaces>,
+    identities: Arc<joining::Identities>,
     /// See [`Formations::on_shared_port`].
     creates_on_shared_port: bool,
 }
@@ -125,8 +133,12 @@ impl Formations {
         keyring: Keyring,
         mesh_node_name: Arc<str>,
         mesh_addresses: Arc<MeshAddresses>,
+        nodes: Nodes,
     ) -> Self {
         Self {
+            ports: BoundPorts::new(store.clone(), nodes),
+            interfaces: Arc::default(),
+            identities: Arc::default(),
             store,
             keyring,
             mesh_node_name,
@@ -259,7 +271,11 @@ impl Formations {
             enrollment: new.enrollment,
             shared_port_key: self.new_port_key(seal_domain).await?,
         });
-        formation(self.store.propose(call, command).await?)
+        let created = formation(self.store.propose(call, command).await?)?;
+        if self.ports.has_fallback() {
+            self.ports.wait_for(&created.value).await;
+        }
+        Ok(created)
     }
 
     /// Decodes an imported genesis. Errors never include the genesis.
@@ -414,6 +430,11 @@ impl Formations {
     /// Returns the addresses at which devices reach the gateway in their meshes.
     pub fn mesh_addresses(&self) -> &MeshAddresses {
         &self.mesh_addresses
+    }
+
+    /// Returns the ports that the leader has bound.
+    pub fn bound_ports(&self) -> &BoundPorts {
+        &self.ports
     }
 }
 

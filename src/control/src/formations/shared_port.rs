@@ -11,7 +11,7 @@ use peat_gateway_state::record::{Formation, MeshAccess, SealedSecret};
 use peat_gateway_state::{Reader, keys, query};
 use zeroize::Zeroizing;
 
-use super::{Formations, NewFormation};
+use super::{Formations, NewFormation, hosts};
 use crate::mesh_address::MeshAddresses;
 use crate::{Error, seal_domain};
 
@@ -40,20 +40,32 @@ impl Formations {
         self.shared_port.get()
     }
 
-    /// Returns a formation's UDP port, dedicated or shared, or `None` if it has no fixed one.
+    /// Returns a formation's UDP port, dedicated or shared, or `None` if it is unknown.
     pub fn port_of(&self, formation: &Formation) -> Option<u16> {
         match formation.uses_shared_port() {
             true => self.shared_port().map(|shared| shared.bind.port()),
-            false => self.mesh_addresses.port(formation.mesh_slot),
+            false => {
+                self.ports.of(formation).or_else(|| self.mesh_addresses.port(formation.mesh_slot))
+            }
         }
     }
 
     /// Returns the addresses at which devices reach a formation, as `host:port`. Empty if unknown.
     pub fn addresses_of(&self, formation: &Formation) -> Vec<String> {
-        match formation.uses_shared_port() {
-            true => self.shared_port().map(|shared| shared.of(Some(0))).unwrap_or_default(),
-            false => self.mesh_addresses.of(formation.mesh_slot),
+        let (configured, slot) = match formation.uses_shared_port() {
+            true => (self.shared_port(), Some(0)),
+            false => (Some(&*self.mesh_addresses), formation.mesh_slot),
+        };
+        let Some((configured, port)) = configured.zip(self.port_of(formation)) else {
+            return Vec::new();
+        };
+        if !configured.advertise.is_empty() {
+            return configured.of(slot);
         }
+        let (own, others) = self.store.peer_addresses();
+        let interfaces = || self.interfaces.addresses();
+        let hosts = hosts::reachable(configured.bind.ip(), (&own, &others), interfaces);
+        hosts.into_iter().map(|host| format!("{host}:{port}")).collect()
     }
 
     /// Returns the gateway's private key on the shared port. It must never be exported: with it, a tenant could

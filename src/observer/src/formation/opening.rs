@@ -1,11 +1,12 @@
 //! Opens a formation: decrypts its genesis and binds the UDP port that its devices expect.
 
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use backon::{BackoffBuilder, ExponentialBuilder};
 use peat_gateway_cluster::causes::chain;
 use peat_gateway_control::completeness::GapReason;
+use peat_gateway_control::formations::Formations;
 use peat_gateway_mesh::endpoint::{BindError, MeshEndpoint};
 use peat_gateway_mesh::formation_key::FormationKey;
 use peat_gateway_mesh::identity::{self, SecretKey};
@@ -75,12 +76,13 @@ async fn open<J: Journal>(
     let endpoint = bind(context, formation, &identity).await.map_err(|error| chain(&error))?;
     if let Some(address) = endpoint.local_addrs().first() {
         context.observer.ports.note(org, app, address.port());
+        context.observer.service.formations.bound_ports().record(formation, address.port()).await;
     }
     Ok((endpoint, key, secret))
 }
 
-/// Binds the endpoint to the formation's assigned port if ports are fixed. Otherwise prefers the port that
-/// it last used, and falls back to any port.
+/// Binds the endpoint to the formation's assigned port if ports are fixed, or to the port that it first got if
+/// they have a fallback. Otherwise prefers the port that it last used, and falls back to any port.
 async fn bind<J: Journal>(
     context: &FormationContext<J>,
     formation: &Formation,
@@ -88,7 +90,21 @@ async fn bind<J: Journal>(
 ) -> Result<MeshEndpoint, BindError> {
     let bind = context.observer.service.formations.mesh_addresses().bind;
     let at = |port| MeshEndpoint::bind(identity.clone(), SocketAddr::new(bind.ip(), port));
-    let fixed = context.observer.service.formations.mesh_addresses().port(formation.mesh_slot);
+    let formations = &context.observer.service.formations;
+    let mut fixed = formations.mesh_addresses().port(formation.mesh_slot);
+    if let Some(own) = fixed.filter(|_| formations.bound_ports().has_fallback()) {
+        // Devices are configured with the port that a formation first got, so it never moves again.
+        fixed = formations.bound_ports().of(formation);
+        if fixed.is_none() {
+            return bind_first_time(formations, formation, own, at).await;
+        }
+    }
+    // A new leader keeps its predecessor's ephemeral port if it can, so that join strings stay valid.
+    if let Some(port) = formations.bound_ports().of(formation).filter(|_| fixed.is_none())
+        && let Ok(endpoint) = at(port).await
+    {
+        return Ok(endpoint);
+    }
     let known =
         fixed.or_else(|| context.observer.ports.last(&context.proposer.org, &formation.app_id));
     if let Some(port) = known {
@@ -121,4 +137,35 @@ async fn bind<J: Journal>(
         }
         bound => bound,
     }
+}
+
+/// Binds a formation's `own` port, or a free port if that one is taken.
+async fn bind_first_time<F: Future<Output = Result<MeshEndpoint, BindError>>>(
+    formations: &Formations,
+    formation: &Formation,
+    own: u16,
+    at: impl Fn(u16) -> F,
+) -> Result<MeshEndpoint, BindError> {
+    let is_shared = formations.shared_port().is_some_and(|shared| shared.bind.port() == own);
+    if !is_shared {
+        // The deleted formation that had this slot may still be closing its connections.
+        let previous = formation.mesh_slot.and_then(|slot| formations.bound_ports().of_slot(slot));
+        let patience = if previous == Some(own) { PORT_WAIT_TIMEOUT } else { Duration::ZERO };
+        let started = Instant::now();
+        loop {
+            match at(own).await {
+                Ok(endpoint) => return Ok(endpoint),
+                Err(_) if started.elapsed() >= patience => break,
+                Err(_) => sleep(OPEN_DELAY_MIN).await,
+            }
+        }
+    }
+    // With port 0, a wildcard address would get different ports for IPv4 and IPv6. If the probed port is lost
+    // to another program, opening is retried.
+    let probe = UdpSocket::bind((formations.mesh_addresses().bind.ip(), 0));
+    let free = probe.and_then(|socket| socket.local_addr()).map_or(0, |address| address.port());
+    let endpoint = at(free).await?;
+    let (org, app, addresses) = (&formation.org_id, &formation.app_id, endpoint.local_addrs());
+    tracing::warn!(%org, %app, port = own, ?addresses, "UDP port is in use; the formation gets a free port instead");
+    Ok(endpoint)
 }

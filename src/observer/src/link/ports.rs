@@ -3,6 +3,7 @@
 //! With a fixed `PEAT_MESH_BIND`, a formation's port is that port plus the formation's slot. The slot is
 //! replicated, so the port is the same on every node for the formation's lifetime. With port 0, the OS picks
 //! a port, which is reused for as long as this process runs. Formations on the shared port have no slot.
+//! For `PEAT_MESH_PORT_FALLBACK`, see `BoundPorts` in the service layer.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
