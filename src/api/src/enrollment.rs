@@ -72,7 +72,9 @@ async fn enroll(
         api.service.enrollment.enroll_with_proof(applicant, &proof).await?;
     let pending = match value {
         Admission::Enrolled(enrolled) => {
-            return Ok(ApiResponse::of(Reply { value: *enrolled, index }, enrolled_view).secret());
+            let gateway = api.service.formations.gateway_for(&enrolled, index).await;
+            let value = EnrolledView { gateway, ..enrolled_view(*enrolled) };
+            return Ok(ApiResponse::of(Reply { value, index }, |view| view).secret());
         }
         Admission::Waiting(pending) => {
             check_not_denied(&pending)?;

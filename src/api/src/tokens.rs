@@ -1,7 +1,8 @@
 //! Routes for enrollment tokens. A token's secret is returned only when the token is created.
 
 use axum::extract::State;
-use peat_gateway_api_types::query::PageQuery;
+use axum::http::Uri;
+use peat_gateway_api_types::query::{ListQuery, PageQuery};
 use peat_gateway_api_types::{TokenBody, TokenView};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -10,6 +11,7 @@ use super::Api;
 use super::paging::{Paging, cursor_after};
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
+use super::selection::{ROWS_MAX, Selection};
 use crate::convert::tokens::{new_token, token_with_secret};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -37,7 +39,8 @@ async fn create_token(
     let new = new_token(body)?;
     let reply = api.service.enrollment_tokens.create(&call, &org, new).await?;
     let location = format!("/orgs/{org}/tokens/{}", reply.value.token.token_id);
-    let response = ApiResponse::of(reply, token_with_secret);
+    let join = api.service.formations.join_string(&reply).await;
+    let response = ApiResponse::of(reply, |created| token_with_secret(created, join));
     Ok(response.created(&location).secret())
 }
 
@@ -46,15 +49,22 @@ async fn create_token(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/tokens",
     tag = "tokens",
-    params(PageQuery),
+    params(PageQuery, ListQuery),
     responses((status = 200, body = [TokenView]))
 )]
 async fn list_tokens(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    request: ReadRequest<PageQuery>,
+    uri: Uri,
+    request: ReadRequest<(PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<TokenView>> {
-    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let (page, list) = request.parameters;
+    let Paging { limit, cursor } = page.try_into()?;
+    if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
+        let tokens = &api.service.enrollment_tokens;
+        let all = tokens.list(&request.call, &org, &app, None, ROWS_MAX).await?;
+        return selection.respond(&uri, all, TokenView::from).await;
+    }
     let reply = api
         .service
         .enrollment_tokens

@@ -1,22 +1,26 @@
 //! `token`: the tokens that devices use to enroll.
 
+use std::io::{self, IsTerminal as _};
+
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::{TokenBody, TokenView};
 use peat_gateway_client::requests;
 use peat_gateway_config::Process;
 use peat_gateway_host::clock::unix_ms;
+use serde_json::Value;
 
 use super::fields::{columns, field};
 use super::grant::Grant;
+use super::names::FormationArgument;
 use super::output::{Column, Format};
-use super::{Connection, Failure, amount, output};
+use super::{Connection, Context, Exit, Failure, amount, output};
 
 /// Arguments of `token`.
 #[derive(Args, Debug)]
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Organization ID
+    /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
     #[command(subcommand)]
@@ -27,8 +31,8 @@ pub struct Arguments {
 enum Verb {
     /// Create a token and print its secret, which is shown only once
     Create {
-        /// Formation that the token admits devices to
-        formation: String,
+        #[command(flatten)]
+        formation: FormationArgument,
         /// Description of the token
         #[arg(long)]
         label: String,
@@ -38,32 +42,39 @@ enum Verb {
         /// Token lifetime, such as 7d or 12h; by default, the token is valid until revoked
         #[arg(long, value_name = "TIME", value_parser = amount::days)]
         expires_in: Option<u64>,
+        /// Print the join string for `mesh-node --join` instead: the secret with the gateway's identity and addresses
+        #[arg(long)]
+        join: bool,
         #[command(flatten)]
         grant: Grant,
     },
     /// List a formation's tokens
     List {
-        /// Formation ID
-        formation: String,
+        #[command(flatten)]
+        formation: FormationArgument,
     },
     /// Show a token, without its secret
-    Get {
-        /// Token ID
-        #[arg(value_name = "TOKEN")]
-        id: String,
-    },
+    Get(Target),
     /// Revoke a token, so that no more devices can enroll with it
-    Revoke {
-        /// Token ID
-        #[arg(value_name = "TOKEN")]
-        id: String,
-    },
+    Revoke(Target),
     /// Delete a token
-    Delete {
-        /// Token ID
-        #[arg(value_name = "TOKEN")]
-        id: String,
-    },
+    Delete(Target),
+}
+
+#[derive(Args, Debug)]
+struct Target {
+    /// Token ID or label
+    #[arg(value_name = "TOKEN")]
+    id: String,
+    /// Look for the token only in this formation
+    #[arg(long)]
+    formation: Option<String>,
+}
+
+impl Target {
+    async fn id(self, context: &Context, org: &str) -> Result<String, Failure> {
+        context.token_id(org, self.formation, &self.id).await
+    }
 }
 
 const COLUMNS: &[Column] = columns! { TokenView:
@@ -85,11 +96,11 @@ const COLUMNS: &[Column] = columns! { TokenView:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let org = super::required_org(arguments.org.as_deref())?;
+    let org = &*context.org(arguments.org).await?;
     match arguments.verb {
-        Verb::Create { formation, label, uses, expires_in, grant } => {
+        Verb::Create { formation, label, uses, expires_in, join, grant } => {
             let body = TokenBody {
-                app_id: formation,
+                app_id: formation.id(),
                 label,
                 max_uses: uses,
                 expires_at: expires_in.map(|lifetime| unix_ms().saturating_add(lifetime)),
@@ -99,17 +110,43 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             };
             let created =
                 context.client.send(requests::create_token(org, &body)).await?.into_json();
-            let text = match (context.format, field!(TokenView: token).decode(&created).flatten()) {
-                (Format::Table, Some(token)) => format!("{token}\n"),
-                _ => output::json(&created),
-            };
-            Ok(output::write(&text)?)
+            Ok(output::write(&created_text(&created, context.format, join)?)?)
         }
         Verb::List { formation } => {
-            context.list(requests::list_tokens(org, formation), COLUMNS).await
+            context.list(requests::list_tokens(org, formation.id()), COLUMNS).await
         }
-        Verb::Delete { id } => context.execute(requests::delete_token(org, id)).await,
-        Verb::Get { id } => context.show(requests::get_token(org, id), COLUMNS).await,
-        Verb::Revoke { id } => context.show(requests::revoke_token(org, id), COLUMNS).await,
+        Verb::Delete(target) => {
+            context.execute(requests::delete_token(org, target.id(&context, org).await?)).await
+        }
+        Verb::Get(target) => {
+            context.show(requests::get_token(org, target.id(&context, org).await?), COLUMNS).await
+        }
+        Verb::Revoke(target) => {
+            context
+                .show(requests::revoke_token(org, target.id(&context, org).await?), COLUMNS)
+                .await
+        }
+    }
+}
+
+/// Formats a new token. Scripts get exactly one secret; a person also gets the command that uses it.
+fn created_text(created: &Value, format: Format, wants_join: bool) -> Result<String, Failure> {
+    let token = field!(TokenView: token).decode(created).flatten();
+    let (Format::Table, Some(token)) = (format, token) else { return Ok(output::json(created)) };
+    match field!(TokenView: join).decode(created).flatten() {
+        Some(join) if wants_join => Ok(format!("{join}\n")),
+        Some(join) if io::stdout().is_terminal() => Ok(format!(
+            "{token}\n\nTo connect a simulated device, run:\n  peat-gateway mesh-node --name unit-1 --join {join}\n"
+        )),
+        None if wants_join => {
+            let id = field!(TokenView: token_id).text(created);
+            let message = format!(
+                "created token {id}, but the gateway returned no join string: it runs an older version, the \
+                 formation has no address (see `formation get`), or its key provider is unavailable; revoke the \
+                 token and try again"
+            );
+            Err(Failure::new(Exit::Failed, message))
+        }
+        _ => Ok(format!("{token}\n")),
     }
 }

@@ -50,6 +50,21 @@ pub struct EnrolledView {
     /// Unix time in ms from which the `renew` endpoint, or a repeated enrollment request, renews the
     /// certificate.
     pub renew_after: Option<u64>,
+    /// How the device connects to the gateway in the mesh. Returned only by the `enroll` endpoint, and absent
+    /// while the request is pending.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<MeshGateway>,
+}
+
+/// The gateway as a peer in a formation's mesh. Not secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MeshGateway {
+    /// The gateway's endpoint ID: 64 hexadecimal digits.
+    pub gateway_id: String,
+    /// The app ID with which devices authenticate.
+    pub device_app_id: String,
+    /// The addresses at which devices reach the gateway, as `host:port`; empty if unknown.
+    pub mesh_addresses: Vec<String>,
 }
 
 redacted_debug!(EnrolledView {
@@ -61,6 +76,7 @@ redacted_debug!(EnrolledView {
     valid_until,
     expires_at,
     renew_after,
+    gateway,
 });
 
 impl EnrolledView {
@@ -76,6 +92,7 @@ impl EnrolledView {
             valid_until: None,
             expires_at: None,
             renew_after: None,
+            gateway: None,
         }
     }
 }

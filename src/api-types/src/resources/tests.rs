@@ -235,6 +235,7 @@ fn debug_output_of_requests_hides_secrets() {
 fn debug_output_of_responses_hides_secrets() {
     assert_redacted::<ApiTokenView>(with(api_token(), json!({ "secret": SECRET })));
     assert_redacted::<TokenView>(with(enrollment_token(), json!({ "token": SECRET })));
+    assert_redacted::<TokenView>(with(enrollment_token(), json!({ "join": SECRET })));
     assert_redacted::<ExchangedView>(with(exchanged(), json!({ "formation_secret": SECRET })));
     assert_redacted::<SinkView>(with(old_sink(), json!({ "signing_secret": SECRET })));
     assert_redacted::<ForwardingAnswer>(json!({ "signing_secret": SECRET }));

@@ -66,6 +66,11 @@ pub struct TokenView {
     /// from the response to a retry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
+    /// The join string: the secret, together with the formation and the gateway's identity and addresses. It is
+    /// all that `mesh-node --join` needs. Returned only with `token`, and omitted if the formation has no known
+    /// address or its key is unavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub join: Option<String>,
 }
 
 redacted_debug!(TokenView {
@@ -99,6 +104,7 @@ impl From<EnrollmentToken> for TokenView {
             created_by: token.created_by,
             revoked: token.revoked,
             token: None,
+            join: None,
         }
     }
 }

@@ -23,6 +23,7 @@ pub(crate) fn enrolled_view(enrolled: Enrolled) -> EnrolledView {
         valid_until: certificate_valid_until(certificate.expires_at),
         expires_at: Some(certificate.expires_at),
         renew_after,
+        gateway: None,
     }
 }
 

@@ -1,14 +1,18 @@
 //! Conversions for enrollment tokens.
 
-use peat_gateway_api_types::{TokenBody, TokenView};
+use peat_gateway_api_types::{SecretText, TokenBody, TokenView};
 use peat_gateway_control::Error;
 use peat_gateway_control::enrollment::tokens::{CreatedToken, NewToken};
 
 use super::certificates::mesh_permissions;
 
 /// Describes a token that was just created. The response to a retry has no secret.
-pub(crate) fn token_with_secret(CreatedToken { token, secret }: CreatedToken) -> TokenView {
-    TokenView { token: secret.map(|secret| secret.as_str().to_owned()), ..TokenView::from(token) }
+pub(crate) fn token_with_secret(created: CreatedToken, join: Option<SecretText>) -> TokenView {
+    TokenView {
+        token: created.secret.map(|secret| secret.as_str().to_owned()),
+        join: join.map(|join| join.expose().to_owned()),
+        ..TokenView::from(created.token)
+    }
 }
 
 /// Validates a new enrollment token.
