@@ -12,6 +12,8 @@ mod acknowledgement;
 #[cfg(feature = "oidc")]
 mod admission;
 mod api_tls;
+#[cfg(feature = "webhook")]
+mod as_code;
 mod audit;
 mod backup;
 mod backup_pages;
@@ -22,6 +24,7 @@ mod certificates;
 mod ci_scripts;
 #[cfg(feature = "oidc")]
 mod client;
+mod command_line;
 mod compat;
 mod completeness;
 mod content_fidelity;
@@ -30,11 +33,14 @@ mod delivery;
 mod dev_command;
 mod durability;
 mod enrollment;
+mod enrollment_import;
 mod formation_limits;
 mod group_commit;
+mod history;
 mod house;
 mod idle;
 #[cfg(feature = "vault")]
+mod join;
 mod key_providers;
 mod key_rotation;
 mod membership;
@@ -43,6 +49,7 @@ mod mesh_enrollment;
 mod netns;
 mod overload;
 mod overview;
+mod packaging;
 mod peat_node;
 mod process_environment;
 mod released_peers;

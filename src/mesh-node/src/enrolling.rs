@@ -1,8 +1,9 @@
-//! Retry delays and the result type shared by mesh enrollment and HTTP enrollment.
+//! Retry delays, key generation and the result type, shared by mesh enrollment and HTTP enrollment.
 
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
+use peat_gateway_cli::{Exit, Failure};
 use peat_gateway_mesh::certificate::MeshCertificate;
 use zeroize::Zeroizing;
 
@@ -22,3 +23,12 @@ pub(super) fn retry_delays() -> impl Iterator<Item = Duration> {
 
 /// A certificate, and the formation's secret.
 pub(super) type Membership = (MeshCertificate, Zeroizing<[u8; 32]>);
+
+/// Returns the bytes of a new private key.
+pub(super) fn random() -> Result<Zeroizing<[u8; 32]>, Failure> {
+    let mut random = Zeroizing::new([0; 32]);
+    getrandom::fill(random.as_mut_slice()).map_err(|error| {
+        Failure::new(Exit::Failed, format!("could not generate a key: {error}"))
+    })?;
+    Ok(random)
+}

@@ -1,10 +1,13 @@
 //! `mesh-node`: a mesh node that behaves like a field device and writes documents.
 
+mod diagnosis;
 mod emulation;
 mod enrolling;
+mod gateway;
 mod input;
 mod membership;
 mod over_http;
+mod saved_state;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -26,12 +29,16 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
+use diagnosis::Diagnosis;
 use emulation::EmulationOptions;
 use input::Input;
-use membership::{Certified, JoinOptions, Member};
+use membership::{Applicant, Certified, JoinOptions, Member};
 
 /// Minimum interval between write batches. Below it, the timer would cost more than the writes.
 const WRITE_INTERVAL_MIN: Duration = Duration::from_millis(5);
+
+/// The default log filter. Automerge warns of a "partial load" for each of the gateway's harmless probes.
+const LOG_FILTER: &str = "warn,automerge=error";
 
 /// Arguments of `mesh-node`.
 #[derive(Args, Debug)]
@@ -41,11 +48,11 @@ pub struct Arguments {
     name: String,
     #[command(flatten)]
     membership: JoinOptions,
-    /// UDP address to listen on
-    #[arg(long, default_value = "127.0.0.1:0")]
-    bind: SocketAddr,
+    /// UDP address to listen on [default: 127.0.0.1:0, or 0.0.0.0:0 if a peer isn't on loopback]
+    #[arg(long)]
+    bind: Option<SocketAddr>,
     /// Peer to dial, as `<endpoint id or name>@address:port`; can be repeated. Enrolled nodes have their own
-    /// ID and can't be addressed by name
+    /// ID and can't be addressed by name [default: the gateway, if the node enrolls]
     #[arg(long = "peer", value_name = "ID@ADDRESS")]
     peers: Vec<String>,
     #[command(flatten)]
@@ -69,7 +76,8 @@ pub struct Arguments {
     /// Seed for the generated changes; defaults to the saved seed, or a random one
     #[arg(long)]
     seed: Option<u64>,
-    /// Directory in which documents and enrollment results are saved between runs
+    /// Directory in which documents and enrollment results are saved between runs [default: under
+    /// ./peat-devices, if the node enrolls]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
     /// Seconds between status lines
@@ -98,8 +106,8 @@ struct Progress {
 ///
 /// # Errors
 /// The credentials, an address or the saved state are unusable, or enrollment fails.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let filter = Process.variables().get("PEAT_LOG").cloned().unwrap_or_else(|| "warn".into());
+pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+    let filter = Process.variables().get("PEAT_LOG").cloned().unwrap_or_else(|| LOG_FILTER.into());
     telemetry::start(&Log { filter, format: "text".into() })
         .map_err(|error| Failure::new(Exit::Configuration, error.to_string()))?;
     if arguments.stdin && arguments.membership.reads_stdin() {
@@ -108,13 +116,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         return Err(Failure::new(Exit::Usage, message));
     }
     let shutdown = signals::shutdown_on_signals()?;
-    let (name, bind) = (&arguments.name, arguments.bind.ip());
-    let joining = arguments.membership.member(name, bind, arguments.state.as_deref());
+    let joining = arguments.membership.member(arguments.applicant());
     // Box the future, because it contains an entire QUIC handshake.
     let joining = shutdown.run_until_cancelled(Box::pin(joining));
     let Some(member) = joining.await else { return Ok(()) };
     let member = member?;
+    let enrolled = member.certified.as_ref().map(|certified| certified.state.as_path());
+    arguments.state = arguments.state.take().or_else(|| enrolled.map(Into::into));
     let config = arguments.node_config(&member)?;
+    let mut diagnosis = Diagnosis::new(config.peers.clone(), enrolled);
     let mut progress = arguments.progress()?;
     let mut node =
         MeshNode::start(config).await.map_err(|error| Failure::new(Exit::Failed, chain(&error)))?;
@@ -151,8 +161,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 }
             }
             _ = status.tick() => {
-                let shown = arguments.show(&node, progress).and_then(|()| arguments.save(progress));
-                if let Err(failure) = shown {
+                let shown = arguments.show(&node, progress, &diagnosis.check(&node));
+                if let Err(failure) = shown.and_then(|()| arguments.save(progress)) {
                     break Err(failure);
                 }
             }
@@ -248,10 +258,18 @@ impl Writer {
 }
 
 impl Arguments {
+    fn applicant(&self) -> Applicant<'_> {
+        Applicant {
+            name: &self.name,
+            bind: self.bind.map(|bind| bind.ip()),
+            state: self.state.as_deref(),
+            has_peers: !self.peers.is_empty(),
+        }
+    }
+
     fn node_config(&self, member: &Member) -> Result<NodeConfig, Failure> {
         let (formation, secret) = (&member.formation_id, &member.formation_secret);
         let mut config = NodeConfig::new(self.name.clone(), formation.clone(), secret.clone());
-        config.bind = self.bind;
         config.habits = self.emulation.habits()?;
         config.history = self.emulation.history();
         config.writes_after_tombstone = self.stdin;
@@ -259,6 +277,8 @@ impl Arguments {
         for peer in &self.peers {
             config.peers.push(peer_address(peer, secret.as_slice())?);
         }
+        config.peers.extend(member.gateway.clone());
+        config.bind = self.bind.unwrap_or_else(|| gateway::default_bind(&config.peers));
         if let Some(state) = &self.state {
             std::fs::create_dir_all(state)?;
             config.state_directory = Some(state.join("documents"));
@@ -303,23 +323,25 @@ impl Arguments {
         Ok(std::fs::rename(&unfinished, &path)?)
     }
 
-    fn show(&self, node: &MeshNode, progress: Progress) -> Result<(), Failure> {
+    fn show(&self, node: &MeshNode, progress: Progress, errors: &[String]) -> Result<(), Failure> {
         let status = node.status();
         let line = match self.output {
-            Format::Table => format!("{} {status}\n", self.name),
-            Format::Json => format!("{}\n", status_json(&self.name, node, progress)),
+            Format::Table if errors.is_empty() => format!("{} {status}\n", self.name),
+            Format::Table => format!("{} {status} ({})\n", self.name, errors.join("; ")),
+            Format::Json => format!("{}\n", status_json(&self.name, node, progress, errors)),
         };
         Ok(output::write(&line)?)
     }
 }
 
-fn status_json(name: &str, node: &MeshNode, progress: Progress) -> Value {
+fn status_json(name: &str, node: &MeshNode, progress: Progress, errors: &[String]) -> Value {
     let status = node.status();
     json!({
         "name": name,
         "peer_id": node.id().to_string(),
         "addresses": node.address().sockets,
         "links": status.links,
+        "link_errors": errors,
         "blocked_peers": status.blocked_peers,
         "documents": status.documents,
         "tombstones": status.tombstones,
@@ -431,7 +453,7 @@ mod tests {
         let line = ["mesh-node", "--name", "unit-1", "--enroll", &enroll, "--mesh", &mesh];
         let line = line.into_iter().chain(["--formation", "field", "--state", state]);
         let Line { arguments } = Line::parse_from(line);
-        let joining = arguments.membership.member("unit-1", loopback, Some(root.path()));
+        let joining = arguments.membership.member(arguments.applicant());
         let member = joining.await.unwrap();
         let mut config = arguments.node_config(&member).unwrap();
 
@@ -440,7 +462,7 @@ mod tests {
         let mut strict = NodeConfig::new("strict", "field", secret);
         strict.certified = Some(Arc::new(bundle));
         let strict = MeshNode::start(strict).await.unwrap();
-        config.peers.push(strict.address());
+        config.peers = vec![strict.address()];
         let node = MeshNode::start(config).await.unwrap();
         let let_in = async {
             while strict.connected_peers() != [node.id()] {

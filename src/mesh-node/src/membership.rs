@@ -1,16 +1,9 @@
 //! How `mesh-node` joins a mesh: with the mesh's credentials, or by enrolling and saving the result.
 //!
-//! ```text
-//!   STATE/device.key         the certified key, which is also the endpoint key; 32 bytes. Secret
-//!   STATE/formation.secret   the secret shared by all members; 32 bytes. Secret
-//!   STATE/certificate        the certificate in wire format
-//! ```
-//!
 //! Nodes that require certificates look one up by the peer's endpoint ID, so an enrolled node connects with its
 //! certified key and is identified by that key. A node with credentials derives its ID from its name.
 
-use std::fs;
-use std::io;
+use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,36 +11,50 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{ArgGroup, Args};
+use peat_gateway_api_types::SecretText;
+use peat_gateway_api_types::join::Join;
 use peat_gateway_cli::{Exit, Failure, chain, credential_files};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_host::private_file;
+use peat_gateway_mesh::admission::NoResponse;
 use peat_gateway_mesh::certificate::{MeshCertificate, Tier};
 use peat_gateway_mesh::credentials::Credentials;
-use peat_gateway_mesh::endpoint::{MeshEndpoint, PeerAddress};
+use peat_gateway_mesh::endpoint::{LinkError, MeshEndpoint, PeerAddress};
 use peat_gateway_mesh::enrollment::{Application, Decision, EnrollmentRequest};
 use peat_gateway_mesh::identity::{SecretKey, SigningKey};
 use peat_gateway_state::record::renew_after;
 use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
-use super::enrolling::{Membership, RETRY_DELAY_MAX, retry_delays};
+use super::diagnosis::UNREACHABLE_ADVICE;
+use super::enrolling::{Membership, RETRY_DELAY_MAX, random, retry_delays};
+use super::gateway::{default_bind, resolve};
 use super::over_http::HttpEnrollment;
+use super::saved_state::{SavedGateway, SavedState, default_directory};
 
 /// How long a node waits to renew a due or expired certificate before it continues with the old one.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The renewal timeout if a user must first approve a device code.
 const APPROVAL_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Either credentials or enrollment options.
+/// A join string, credentials or enrollment options.
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("enrolling").conflicts_with("credentials").requires_all(["mesh", "formation", "state"])))]
+#[command(group(ArgGroup::new("enrolling").conflicts_with("credentials").requires("formation")))]
+#[command(group(ArgGroup::new("joining").conflicts_with_all(["credentials", "enrolling", "proof", "mesh", "formation"])))]
 pub(super) struct JoinOptions {
+    /// Enroll and connect with the output of `token create --join`. Other users of this machine can see it in
+    /// the process list
+    #[arg(long, value_name = "STRING", group = "joining", value_parser = secret_text)]
+    #[arg(required_unless_present_any = ["join_file", "credentials", "enrolling"])]
+    join: Option<SecretText>,
+    /// Like --join, but read the string from a file, or - for standard input
+    #[arg(long, value_name = "FILE", group = "joining")]
+    join_file: Option<PathBuf>,
     /// File with the output of `formation credentials`, or - for standard input
-    #[arg(long, value_name = "FILE", required_unless_present = "enrolling")]
+    #[arg(long, value_name = "FILE")]
     credentials: Option<PathBuf>,
     /// Enroll at `<endpoint id>@address:port` before syncing; repeat for each gateway address. The response
     /// is saved in --state
-    #[arg(long, value_name = "ID@ADDRESS", group = "enrolling")]
+    #[arg(long, value_name = "ID@ADDRESS", group = "enrolling", requires = "mesh")]
     enroll: Vec<String>,
     /// File with an enrollment token or a token from the organization's provider, or - for standard input
     #[arg(long, value_name = "FILE", group = "proof", requires = "enrolling")]
@@ -56,10 +63,15 @@ pub(super) struct JoinOptions {
     #[arg(long, value_name = "MESH", requires = "enrolling")]
     mesh: Option<String>,
     /// Formation ID, if it differs from the mesh name
-    #[arg(long, value_name = "APP")]
+    #[arg(long, value_name = "FORMATION")]
     formation: Option<String>,
     #[command(flatten)]
     over_http: HttpEnrollment,
+}
+
+/// Accepts any text, because clap would repeat a rejected value in its error.
+fn secret_text(text: &str) -> Result<SecretText, Infallible> {
+    Ok(SecretText::new(text))
 }
 
 /// Everything that a node needs to join its mesh.
@@ -68,6 +80,8 @@ pub(super) struct Member {
     pub(super) formation_secret: Zeroizing<[u8; 32]>,
     /// The key and certificate of a node that enrolled.
     pub(super) certified: Option<Certified>,
+    /// The gateway, if the node dials it without a `--peer` for it.
+    pub(super) gateway: Option<PeerAddress>,
 }
 
 /// An enrolled node's own key and certificate.
@@ -76,6 +90,60 @@ pub(super) struct Certified {
     pub(super) key: SecretKey,
     /// The certificate of that key.
     pub(super) certificate: MeshCertificate,
+    /// The directory in which both are saved.
+    pub(super) state: PathBuf,
+}
+
+/// The options of the node itself that affect how it joins.
+#[derive(Clone, Copy)]
+pub(super) struct Applicant<'a> {
+    pub(super) name: &'a str,
+    pub(super) bind: Option<IpAddr>,
+    pub(super) state: Option<&'a Path>,
+    pub(super) has_peers: bool,
+}
+
+impl Applicant<'_> {
+    fn saved_state(&self, mesh: &str) -> SavedState {
+        let default = || default_directory(mesh, self.name);
+        SavedState { directory: self.state.map_or_else(default, Path::to_owned) }
+    }
+
+    /// An empty `mesh_id` stands for whichever mesh the gateway reports.
+    fn application(&self, mesh_id: &str, token: Zeroizing<Vec<u8>>) -> Application {
+        Application {
+            mesh_id: mesh_id.to_owned(),
+            node_id: self.name.to_owned(),
+            requested_tier: Tier::Edge,
+            token,
+            timestamp_ms: unix_ms(),
+        }
+    }
+
+    fn over_mesh(&self, gateway: &PeerAddress) -> EnrollmentTransport<'static> {
+        let bind = self.bind.unwrap_or_else(|| default_bind([gateway]).ip());
+        EnrollmentTransport::Mesh(gateway.clone(), bind)
+    }
+}
+
+impl Member {
+    async fn enroll(
+        kept: &SavedState,
+        transport: &EnrollmentTransport<'_>,
+        application: Application,
+        formation_id: &str,
+    ) -> Result<Self, Failure> {
+        let device = kept.device_key()?;
+        let (certificate, formation_secret) =
+            membership(kept, &device, transport, application).await?;
+        let (key, state) = (SecretKey::from_bytes(device.as_bytes()), kept.directory.clone());
+        Ok(Self {
+            formation_id: formation_id.to_owned(),
+            formation_secret,
+            certified: Some(Certified { key, certificate, state }),
+            gateway: None,
+        })
+    }
 }
 
 /// How a node reaches the gateway to enroll.
@@ -87,9 +155,9 @@ enum EnrollmentTransport<'a> {
 }
 
 impl JoinOptions {
-    /// Whether the credentials or the token come from standard input.
+    /// Whether the join string, the credentials or the token come from standard input.
     pub(super) fn reads_stdin(&self) -> bool {
-        [&self.credentials, &self.token_file]
+        [&self.join_file, &self.credentials, &self.token_file]
             .into_iter()
             .flatten()
             .any(|path| path.as_os_str() == "-")
@@ -99,12 +167,7 @@ impl JoinOptions {
     ///
     /// # Errors
     /// The credentials or the saved state are unusable, or the gateway denies the node.
-    pub(super) async fn member(
-        &self,
-        name: &str,
-        bind: IpAddr,
-        state: Option<&Path>,
-    ) -> Result<Member, Failure> {
+    pub(super) async fn member(&self, node: Applicant<'_>) -> Result<Member, Failure> {
         if let Some(credentials) = &self.credentials {
             let credentials = read_credentials(credentials)?;
             let mesh_name = || credentials.mesh_name().to_owned();
@@ -112,35 +175,63 @@ impl JoinOptions {
                 formation_id: self.formation.clone().unwrap_or_else(mesh_name),
                 formation_secret: credentials.formation_secret().clone(),
                 certified: None,
+                gateway: None,
             });
         }
-        let (Some(mesh_id), Some(formation_id), Some(state)) = (&self.mesh, &self.formation, state)
-        else {
-            let needed = "--enroll requires --mesh, --formation and --state";
-            return Err(Failure::new(Exit::Usage, needed));
+        if let Some(Join { mesh_id, gateway, token }) = self.read_join()? {
+            let peer = resolve(&gateway).await?;
+            let token = Zeroizing::new(token.expose().as_bytes().to_vec());
+            let (kept, transport) = (node.saved_state(&mesh_id), node.over_mesh(&peer));
+            let application = node.application(&mesh_id, token);
+            let member =
+                Member::enroll(&kept, &transport, application, &gateway.device_app_id).await?;
+            return Ok(Member { gateway: Some(peer), ..member });
+        }
+        let Some(formation) = self.formation.as_deref() else {
+            return Err(Failure::new(Exit::Usage, "enrollment requires --formation"));
         };
-        let application = Application {
-            mesh_id: mesh_id.clone(),
-            node_id: name.to_owned(),
-            requested_tier: Tier::Edge,
-            token: self.token()?,
-            timestamp_ms: unix_ms(),
+        let mesh_id = self.mesh.as_deref().unwrap_or_default();
+        let application = node.application(mesh_id, self.token()?);
+        let Some(peer) = self.gateway()? else {
+            return self.member_over_http(node, formation, application).await;
         };
-        let transport = match self.gateway()? {
-            Some(gateway) => EnrollmentTransport::Mesh(gateway, bind),
-            None => EnrollmentTransport::Http(&self.over_http, formation_id),
+        let (kept, transport) = (node.saved_state(mesh_id), node.over_mesh(&peer));
+        let member = Member::enroll(&kept, &transport, application, formation).await?;
+        Ok(Member { gateway: (!node.has_peers).then_some(peer), ..member })
+    }
+
+    async fn member_over_http(
+        &self,
+        node: Applicant<'_>,
+        formation: &str,
+        application: Application,
+    ) -> Result<Member, Failure> {
+        let kept = node.saved_state(&self.over_http.qualified(formation).unwrap_or_default());
+        let transport = EnrollmentTransport::Http(&self.over_http, formation);
+        let mut member = Member::enroll(&kept, &transport, application, formation).await?;
+        let gateway = kept.gateway()?.and_then(|saved| saved.gateway);
+        if let Some(gateway) = &gateway {
+            member.formation_id.clone_from(&gateway.device_app_id);
+        }
+        match gateway {
+            _ if node.has_peers => {}
+            Some(gateway) => member.gateway = Some(resolve(&gateway).await?),
+            None => tracing::warn!(
+                "not connecting to the gateway, because it didn't report its address in the mesh when this \
+                 node enrolled; pass --peer"
+            ),
+        }
+        Ok(member)
+    }
+
+    fn read_join(&self) -> Result<Option<Join>, Failure> {
+        let parsed = match (&self.join, &self.join_file) {
+            (Some(text), _) => Join::parse(text.expose()),
+            (None, Some(path)) => Join::parse(&credential_files::text(path)?),
+            (None, None) => return Ok(None),
         };
-        let kept = SavedState { directory: state.to_owned() };
-        let device = kept.device_key()?;
-        let (certificate, formation_secret) =
-            membership(&kept, &device, &transport, application).await?;
-        Ok(Member {
-            formation_id: formation_id.clone(),
-            formation_secret,
-            certified: Some(Certified {
-                key: SecretKey::from_bytes(device.as_bytes()),
-                certificate,
-            }),
+        parsed.map(Some).map_err(|error| {
+            Failure::new(Exit::Usage, format!("could not use the join string: {error}"))
         })
     }
 
@@ -180,19 +271,26 @@ async fn membership(
     let is_ours = |certificate: &MeshCertificate| {
         let claims = certificate.claims();
         claims.subject_key == device.verifying_key().to_bytes()
-            && claims.mesh_id == application.mesh_id
+            && (application.mesh_id.is_empty() || claims.mesh_id == application.mesh_id)
             && claims.node_id == application.node_id
             && certificate.verify().is_ok()
     };
-    let old = kept.membership()?.filter(|(certificate, _)| is_ours(certificate));
+    let formation = match transport {
+        EnrollmentTransport::Http(http, app) => http.qualified(app),
+        EnrollmentTransport::Mesh(..) => None,
+    };
+    // Without a mesh ID, only the saved formation shows which mesh a saved certificate is for.
+    let is_same_mesh = !application.mesh_id.is_empty()
+        || kept.gateway()?.map(|saved| saved.formation) == formation;
+    let old = kept.membership()?.filter(|(certificate, _)| is_same_mesh && is_ours(certificate));
     if let Some(old) = old.clone().filter(|(certificate, _)| is_fresh(certificate, unix_ms())) {
         return Ok(old);
     }
     let is_member = old.as_ref().is_some_and(|(certificate, _)| certificate.valid_at(unix_ms()));
     let enrolling = async {
-        let (certificate, secret) = match transport {
+        let ((certificate, secret), gateway) = match transport {
             EnrollmentTransport::Mesh(gateway, bind) => {
-                enroll(gateway, &application, device, *bind).await?
+                (enroll(gateway, &application, device, *bind).await?, None)
             }
             EnrollmentTransport::Http(http, app) => {
                 http.enroll(app, &application, device, is_member).await?
@@ -203,6 +301,9 @@ async fn membership(
             return Err(Failure::new(Exit::Failed, wrong));
         }
         kept.keep(&certificate, &secret)?;
+        if let Some(formation) = formation {
+            kept.keep_gateway(&SavedGateway { formation, gateway })?;
+        }
         Ok((certificate, secret))
     };
     let waits_for_user = !is_member
@@ -253,8 +354,8 @@ async fn enroll(
                 break Ok((*certificate, secret));
             }
             Ok(Decision::Approved { formation_secret: None, .. }) => {
-                let missing =
-                    "the gateway admitted this node but doesn't share the formation's secret";
+                let missing = "the gateway admitted this node but doesn't share the formation's secret; enable \
+                               `shares_secret` on the formation, or use --credentials";
                 break Err(Failure::new(Exit::Failed, missing));
             }
             Ok(Decision::Denied { reason } | Decision::Revoked { reason }) => {
@@ -262,76 +363,19 @@ async fn enroll(
                 break Err(Failure::new(Exit::Forbidden, message));
             }
             Ok(Decision::Pending) => {
-                tracing::warn!("enrollment is pending; retrying")
+                let advice =
+                    "if the formation's policy is strict, an operator must approve this node";
+                tracing::warn!(advice, "enrollment is pending; retrying");
             }
+            Err(NoResponse::NotReached(LinkError::Unreachable { sockets })) => tracing::warn!(
+                "failed to enroll; retrying: the gateway at {sockets:?} doesn't respond: {UNREACHABLE_ADVICE}"
+            ),
             Err(error) => tracing::warn!(error = chain(&error), "failed to enroll; retrying"),
         }
         sleep(delays.next().unwrap_or(RETRY_DELAY_MAX)).await;
     };
     endpoint.close().await;
     decided
-}
-
-/// The state that an enrolled node persists between runs.
-struct SavedState {
-    directory: PathBuf,
-}
-
-impl SavedState {
-    /// Returns the device's key, generating it on the first run.
-    fn device_key(&self) -> Result<SigningKey, Failure> {
-        let path = self.directory.join("device.key");
-        if let Some(secret) = read_secret(&path)? {
-            return Ok(SigningKey::from_bytes(&secret));
-        }
-        fs::create_dir_all(&self.directory)?;
-        let secret = random()?;
-        private_file::replace(&path, secret.as_slice())?;
-        Ok(SigningKey::from_bytes(&secret))
-    }
-
-    fn membership(&self) -> Result<Option<Membership>, Failure> {
-        let path = self.directory.join("certificate");
-        let certificate = match fs::read(&path) {
-            Ok(encoded) => MeshCertificate::decode(&encoded).map_err(|error| {
-                Failure::new(Exit::Failed, format!("could not use {}: {error}", path.display()))
-            })?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error.into()),
-        };
-        let secret = read_secret(&self.directory.join("formation.secret"))?;
-        Ok(secret.map(|secret| (certificate, secret)))
-    }
-
-    /// Writes the certificate last, so that its presence implies that the state is complete.
-    fn keep(&self, certificate: &MeshCertificate, secret: &[u8; 32]) -> Result<(), Failure> {
-        private_file::replace(&self.directory.join("formation.secret"), secret)?;
-        Ok(private_file::replace(&self.directory.join("certificate"), &certificate.encode())?)
-    }
-}
-
-/// Reads a 32-byte secret from a file, if the file exists.
-fn read_secret(path: &Path) -> Result<Option<Zeroizing<[u8; 32]>>, Failure> {
-    let bytes = match fs::read(path) {
-        Ok(bytes) => Zeroizing::new(bytes),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error.into()),
-    };
-    let mut secret = Zeroizing::new([0; 32]);
-    if bytes.len() != secret.len() {
-        let wrong = format!("{} has {} bytes instead of 32", path.display(), bytes.len());
-        return Err(Failure::new(Exit::Failed, wrong));
-    }
-    secret.copy_from_slice(&bytes);
-    Ok(Some(secret))
-}
-
-fn random() -> Result<Zeroizing<[u8; 32]>, Failure> {
-    let mut random = Zeroizing::new([0; 32]);
-    getrandom::fill(random.as_mut_slice()).map_err(|error| {
-        Failure::new(Exit::Failed, format!("could not generate a key: {error}"))
-    })?;
-    Ok(random)
 }
 
 fn read_credentials(path: &Path) -> Result<Credentials, Failure> {
@@ -350,6 +394,8 @@ fn read_credentials(path: &Path) -> Result<Credentials, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use peat_gateway_mesh::certificate::{Claims, Permissions};
     use peat_gateway_mesh::genesis::Genesis;
     use peat_gateway_mesh::policy::Policy;
@@ -393,16 +439,5 @@ mod tests {
         let fresh = |now_ms| is_fresh(&issue(1300), now_ms);
         assert_eq!([999, 1000, 1199, 1200, 1300].map(fresh), [false, true, true, false, false]);
         assert!(is_fresh(&issue(0), u64::MAX));
-    }
-
-    #[test]
-    fn an_enrolled_node_keeps_its_key() {
-        let root = tempfile::tempdir().unwrap();
-        let kept = SavedState { directory: root.path().join("state") };
-        let key = kept.device_key().unwrap();
-        assert_eq!(kept.device_key().unwrap(), key);
-        assert!(kept.membership().unwrap().is_none());
-        fs::write(root.path().join("state/device.key"), "short").unwrap();
-        assert!(kept.device_key().unwrap_err().message().ends_with("has 5 bytes instead of 32"));
     }
 }

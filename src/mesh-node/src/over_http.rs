@@ -6,7 +6,9 @@ use std::time::Duration;
 use clap::Args;
 use ed25519_dalek::Signer as _;
 use peat_gateway_api_types::statements::{Purpose, attestation_statement, statement};
-use peat_gateway_api_types::{Decision, DeviceEnrollmentForm, EnrollBody, EnrolledView};
+use peat_gateway_api_types::{
+    Decision, DeviceEnrollmentForm, EnrollBody, EnrolledView, MeshGateway,
+};
 use peat_gateway_cli::credential_files::{self, unusable};
 use peat_gateway_cli::{Exit, Failure, read_ca_bundle, required_org};
 use peat_gateway_client::{Client, Error, Request, requests};
@@ -28,9 +30,10 @@ const SLOW_DOWN: Duration = Duration::from_secs(5);
 
 /// The API's address, and the credential with which the node enrolls.
 #[derive(Args, Debug)]
-#[group(conflicts_with_all = ["enroll", "credentials"])]
+#[group(conflicts_with_all = ["enroll", "credentials", "joining"])]
 pub(super) struct HttpEnrollment {
-    /// Enroll through the HTTP API at these comma-separated node URLs before syncing
+    /// Enroll through the HTTP API at these comma-separated node URLs, which report the mesh and the
+    /// gateway's address in it
     #[arg(long, value_name = "URL", value_delimiter = ',', group = "enrolling", requires = "org")]
     enroll_url: Vec<String>,
     /// Organization to enroll in
@@ -62,6 +65,11 @@ impl HttpEnrollment {
         self.device_code
     }
 
+    /// Returns the formation `app` as `ORG/FORMATION`, if the node enrolls over HTTP.
+    pub(super) fn qualified(&self, app: &str) -> Option<String> {
+        self.org.as_ref().map(|org| format!("{org}/{app}"))
+    }
+
     /// Retries until there is a decision. A node whose certificate is still valid renews it without a credential.
     pub(super) async fn enroll(
         &self,
@@ -69,7 +77,7 @@ impl HttpEnrollment {
         application: &Application,
         device: &SigningKey,
         is_member: bool,
-    ) -> Result<Membership, Failure> {
+    ) -> Result<(Membership, Option<MeshGateway>), Failure> {
         let ca_bundle = self.ca.as_deref().map(read_ca_bundle).transpose()?;
         let http = peat_gateway_net::builder(ca_bundle)
             .map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
@@ -112,7 +120,10 @@ impl HttpEnrollment {
             match response.decision {
                 Decision::Pending => tracing::warn!("enrollment is pending; retrying"),
                 Decision::SlowDown => poll_interval = poll_interval.saturating_add(SLOW_DOWN),
-                Decision::Approved(_) => return membership(response),
+                Decision::Approved(_) => {
+                    let gateway = response.gateway.clone();
+                    return Ok((membership(response)?, gateway));
+                }
             }
             sleep(poll_interval).await;
         }

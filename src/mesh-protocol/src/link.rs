@@ -167,6 +167,10 @@ impl Link {
         Some(event)
     }
 
+    pub(crate) fn connection(&self) -> &Connection {
+        &self.sender.connection
+    }
+
     /// Returns the sending half.
     #[must_use]
     pub fn sender(&self) -> LinkSender {

@@ -64,9 +64,12 @@ async fn dial(node: NodeHandle, endpoint: MeshEndpoint, key: FormationKey, peer:
                 Ok(link) => {
                     delay = REDIAL_DELAY_MIN;
                     backoff = REDIAL_BACKOFF.build();
+                    let connection = link.connection().clone();
                     run_link(node.clone(), link).await;
+                    node.failures.record_closed(&connection);
                 }
                 Err(error) => {
+                    node.failures.record_error(peer.id, &error);
                     delay = backoff.next().unwrap_or(REDIAL_DELAY_MAX);
                     tracing::debug!(%error, peer = %peer.id.fmt_short(), "failed to connect to peer");
                 }

@@ -8,6 +8,7 @@ use iroh::EndpointId;
 use serde_json::Value;
 
 use super::document::DocumentError;
+use super::failures::{LinkFailure, LinkFailures};
 use super::replica::Replica;
 use crate::tombstone::Tombstone;
 
@@ -116,11 +117,12 @@ impl std::fmt::Display for Status {
 #[derive(Clone, Debug)]
 pub struct NodeHandle {
     replica: Arc<Mutex<Replica>>,
+    pub(super) failures: LinkFailures,
 }
 
 impl NodeHandle {
     pub(super) fn new(replica: Replica) -> Self {
-        Self { replica: Arc::new(Mutex::new(replica)) }
+        Self { replica: Arc::new(Mutex::new(replica)), failures: LinkFailures::default() }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Replica> {
@@ -171,6 +173,13 @@ impl NodeHandle {
     #[must_use]
     pub fn connected_peers(&self) -> Vec<EndpointId> {
         self.lock().connected_peers()
+    }
+
+    /// Returns why the last attempt to connect to a configured peer failed. A link that has been established
+    /// since then doesn't reset the result until it closes, so check [`NodeHandle::connected_peers`] too.
+    #[must_use]
+    pub fn link_failure(&self, peer: &EndpointId) -> Option<LinkFailure> {
+        self.failures.of(peer)
     }
 
     /// Returns the device's counters since it started.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
-use iroh::endpoint::Connection;
+use iroh::endpoint::{Connection, ConnectionError};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -98,6 +98,8 @@ impl Device {
         }
         // The connection is registered before the handshake, which follows below.
         let dialed = self.endpoint.connect_once(peer, &self.key, Dialect::Keyless).await;
+        let failures = &self.published.node.failures;
+        let dialed = dialed.inspect_err(|error| failures.record_error(peer.id, error));
         let Ok(connection) = dialed else { return false };
         if !self.enter(&connection, DialedBy::Us) {
             return false;
@@ -108,7 +110,12 @@ impl Device {
         sleep(CONFLICT_DELAY).await;
         match self.authenticate(&connection).await {
             Ok(()) => self.begin(connection),
-            Err(error) => reject(&connection, &error),
+            Err(error) => {
+                if connection.close_reason().is_none() {
+                    failures.record_error(peer.id, &error);
+                }
+                reject(&connection, &error)
+            }
         }
     }
 
@@ -155,14 +162,19 @@ impl Device {
         }
         node.peers.enter(connection.clone(), self.profile.speaks_early);
         drop(node);
-        self.published.spawn(self.clone().watch(connection.clone()));
+        self.published.spawn(self.clone().watch(connection.clone(), dialed_by));
         true
     }
 
     /// Waits for a connection to close, and closes it at its maximum age.
-    async fn watch(self, connection: Connection) {
+    async fn watch(self, connection: Connection, dialed_by: DialedBy) {
         if timeout(self.profile.connection_age_max, connection.closed()).await.is_err() {
             connection.close(0_u32.into(), b"disconnecting");
+        }
+        // A failed handshake closes the connection from this side, and has recorded a better reason.
+        let is_closed_by_us = connection.close_reason() == Some(ConnectionError::LocallyClosed);
+        if dialed_by == DialedBy::Us && !is_closed_by_us {
+            self.published.node.failures.record_closed(&connection);
         }
         self.published.node.lock().peers.remove_only(&connection);
         self.ended.notify_one();

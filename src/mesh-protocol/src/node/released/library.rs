@@ -52,8 +52,14 @@ impl Library {
     async fn dial(self, peer: PeerAddress) {
         loop {
             match self.connect(&peer).await {
-                Ok(connection) => self.keep(connection).await,
-                Err(error) => tracing::debug!(%error, "failed to connect to peer"),
+                Ok(connection) => {
+                    self.keep(connection.clone()).await;
+                    self.published.node.failures.record_closed(&connection);
+                }
+                Err(error) => {
+                    self.published.node.failures.record_error(peer.id, &error);
+                    tracing::debug!(%error, "failed to connect to peer");
+                }
             }
             sleep(REDIAL_DELAY).await;
         }
