@@ -4,7 +4,8 @@
   import { clockTime } from '$lib/text/time';
   import { amount } from '$lib/text/units';
 
-  let { changes, asOf, at }: { changes: number; asOf?: number; at?: number | null } = $props();
+  let { first, changes, asOf, at }: { first: number; changes: number; asOf?: number; at?: number | null } =
+    $props();
   let dragged = $state<number>();
   const position = $derived(dragged ?? asOf ?? changes);
 
@@ -19,7 +20,7 @@
     class="grow"
     type="range"
     aria-label="Timeline"
-    min="1"
+    min={first}
     max={changes}
     value={position}
     oninput={({ currentTarget }) => (dragged = currentTarget.valueAsNumber)}

@@ -12,6 +12,7 @@
   import Table from '$lib/components/Table.svelte';
   import Tabs from '$lib/components/Tabs.svelte';
   import Time from '$lib/components/Time.svelte';
+  import Compare from '$lib/documents/Compare.svelte';
   import Content from '$lib/documents/Content.svelte';
   import Deliveries from '$lib/documents/Deliveries.svelte';
   import Origin from '$lib/documents/Origin.svelte';
@@ -26,14 +27,15 @@
     read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', params, { fields: true }),
   );
   const asOf = $derived(numberParam('change'));
-  const change = $derived(
+  const lookup = $derived(
     asOf
       ? read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}/changes', params, {
           before: asOf + 1,
           limit: 1,
-        }).data?.[0]
+        })
       : undefined,
   );
+  const change = $derived(lookup?.data?.[0]);
   const source = $derived(
     change
       ? read('/orgs/{org_id}/formations/{app_id}/documents/{document_id}', params, {
@@ -63,7 +65,9 @@
   </div>
 </div>
 <Loaded source={current}>
-  {#snippet children({ changes, deleted, last_modified, versions })}
+  {#snippet children(latest)}
+    {const { changes, deleted, last_modified, versions } = $derived(latest)}
+    {const first = $derived(latest.history_from ?? 1)}
     {#if versions}<Versions {versions} />{/if}
     <Tabs
       label="Document"
@@ -72,10 +76,17 @@
         ['Content', view('')],
         ['JSON', view('json')],
         [`Changes ${amount(changes)}`, view('changes')],
+        ['Compare', view('compare')],
         ['Deliveries', view('deliveries'), 'sink:read'],
       ]}
     />
     {#if deleted}<Notice tone="off">Deleted at <Time at={last_modified} />.</Notice>{/if}
+    {#if first > 1 && param('tab') !== 'deliveries'}
+      <p class="quiet">
+        History is kept from change {amount(first)}. The organization's history retention has removed earlier
+        changes.
+      </p>
+    {/if}
     {#if param('tab') === 'changes'}
       <Table
         label="Changes"
@@ -93,12 +104,16 @@
         {/snippet}
         {#snippet details(row)}<Code label="Change {row.number}" text={prettyJson(row)} />{/snippet}
       </Table>
+    {:else if param('tab') === 'compare'}
+      <Compare path={params} document={latest} />
     {:else if param('tab') === 'deliveries'}
       <Deliveries {...params} changedAt={last_modified} />
     {:else}
-      {#if changes > 1}<Timeline {changes} {asOf} at={change?.observed_at} />{/if}
-      {#if asOf && !change}
-        <Skeleton />
+      {#if changes > 1}<Timeline {first} {changes} {asOf} at={change?.observed_at} />{/if}
+      {#if asOf && asOf < first}
+        <Notice tone="off">Change {amount(asOf)} is no longer retained.</Notice>
+      {:else if lookup && !change}
+        <Loaded source={lookup}><Skeleton /></Loaded>
       {:else}
         <Loaded {source}>
           {#snippet children(document)}
