@@ -27,6 +27,8 @@ export default defineConfig({
     target: BROWSERS,
     cssTarget: BROWSERS,
     reportCompressedSize: false,
+    // The page is a single chunk by design, and scripts/package.js enforces its budget.
+    chunkSizeWarningLimit: Infinity,
     rolldownOptions: { checks: { emptyImportMeta: false, bundlerTimings: false } },
   },
   test: { include: ['tests/unit/*.test.ts'], env: { TZ: 'Europe/Berlin' }, testTimeout: 60_000 },

@@ -54,6 +54,36 @@ fn the_page_is_served_without_credentials_at_every_path_with_security_headers() 
 }
 
 #[test]
+fn a_tile_server_is_validated_and_is_the_only_other_source_of_images() {
+    support::runtime().block_on(async {
+        let mut cluster = Cluster::prepare(1);
+        for url in [
+            "https://tiles.example.com/tile.png",
+            "https://{s}.example.com/{z}/{x}/{y}.png",
+            "https://a;script-src.example.com/{z}/{x}/{y}.png",
+            "https://user:hunter2@tiles.example.com/{z}/{x}/{y}.png",
+        ] {
+            let output = cli::run(&["config", "check", "--ui-tile-url", url]);
+            let stderr = &output.stderr;
+            assert!(stderr.contains("ui_tile_url") && !stderr.contains("hunter2"), "{output:?}");
+        }
+        let site = cluster.directory().join("site");
+        fs::create_dir(&site).unwrap();
+        fs::write(site.join("index.html"), "page").unwrap();
+        fs::write(site.join("policy"), "default-src 'none'; img-src data:").unwrap();
+        cluster.set("PEAT_UI_DIR", cli::text(&site));
+        cluster.set("PEAT_UI_TILE_URL", "https://Tiles.example.com:8443/{z}/{x}/{y}.png");
+        cluster.set("PEAT_UI_TILE_CREDIT", "© A");
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let page = fetch(&cluster, "/_/orgs", &[]).await;
+        let policy = "default-src 'none'; img-src https://tiles.example.com:8443 data:";
+        assert_eq!(page.headers()["content-security-policy"], policy);
+        assert_eq!(page.headers()["x-peat-tile-credit"], "%C2%A9%20A");
+    });
+}
+
+#[test]
 fn a_folder_replaces_the_page_without_a_restart_and_shows_nothing_outside() {
     support::runtime().block_on(async {
         let mut cluster = Cluster::prepare(1);

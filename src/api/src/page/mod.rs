@@ -1,11 +1,13 @@
 //! The admin UI at `/_/`. The page contains no data, so it is served to anyone, even over plain HTTP.
 
 mod source;
+mod tiles;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
+use axum::middleware::map_response;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 
@@ -13,16 +15,24 @@ use super::etag_and_gzip::{accepts, has_tag};
 use super::{Api, problem, security_headers};
 use source::Asset;
 pub use source::Ui;
+pub(crate) use tiles::MapTiles;
 
 /// The root path of the UI.
 const ROOT: &str = "/_/";
 
 /// Returns the UI routes. They are not part of the API or of the OpenAPI document.
-pub(super) fn routes() -> Router<Api> {
+pub(super) fn routes(tiles: Option<MapTiles>) -> Router<Api> {
+    let announce = move |mut response: Response| {
+        if let Some(tiles) = &tiles {
+            tiles.announce(response.headers_mut());
+        }
+        std::future::ready(response)
+    };
     Router::new()
         .route("/_", get(async || Redirect::temporary(ROOT)))
         .route(ROOT, get(page))
         .route("/_/{*address}", get(page))
+        .route_layer(map_response(announce))
 }
 
 /// Redirects a browser from `/` to the UI, and returns an unknown path error for all other requests.

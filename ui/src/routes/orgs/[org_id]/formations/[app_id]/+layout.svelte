@@ -19,7 +19,7 @@
 {:else}
   <Loaded source={read('/orgs/{org_id}/formations/{app_id}', params)}>
     {#snippet children(formation)}
-      <Heading title={formation.app_id} about="Formation in {formation.org_id} · mesh {formation.mesh_id}">
+      <Heading title={formation.app_id} about="Formation in {formation.org_id} · mesh ID {formation.mesh_id}">
         {#if page.url.pathname === base}
           <ActButton act={toggleFormation(formation)} /><ActButton
             act={showCredentials(formation)}
@@ -29,17 +29,19 @@
       <Tabs
         label="Formation"
         tabs={[
-          ['Mesh', base],
+          ['Status', base],
+          ['Connect a device', `${base}/connect`],
           ['Devices', `${base}/certificates`, 'certificate:read'],
           ['Revocations', `${base}/revocations`, 'certificate:read'],
           ['Tokens', `${base}/tokens`, 'token:read'],
           ['Documents', `${base}/documents`, 'document:read'],
-          ['History', `${base}/history`, 'audit:read'],
+          ['Map', `${base}/map`, 'document:read'],
+          ['Audit log', `${base}/history`, 'audit:read'],
         ]}
       />
       {#if formation.status === 'suspended'}
         <Notice tone="warn">
-          Suspended: no changes are received from this mesh. Last changed <Time
+          Suspended: no changes are received from this formation. Last changed <Time
             at={formation.changed_at}
             absent="before the last upgrade"
           />.
