@@ -14,6 +14,14 @@ test('an organization and its formation are created, edited and deleted', async 
   await user.act('New organization', { ID: ' brief ' });
   await user.act('Edit…', { 'Max undelivered journal size': '1.5 gib' });
   await user.sees('of 1.5 GiB');
+  await user.act('Set retention…', {
+    'Max age': '90 days',
+    'Max size': '2 gib',
+    'Type brief to confirm': 'brief',
+  });
+  await user.sees('History is limited to 90 d and 2 GiB.');
+  await user.act('Keep everything…');
+  await user.sees('All history is kept.');
   await user.act('New formation', { ID: 'hill', Policy: 'Open' });
   await user.click('Suspend');
   await user.sees('Suspended: no changes');

@@ -7,13 +7,16 @@ import type { BodyOf, RowOf } from '$lib/api/routes';
 import { session } from '$lib/api/session.svelte';
 import type { Act, Outcome } from '$lib/forms/acts.svelte';
 import { REASON } from '$lib/forms/fields';
+import { retentionInWords, retentionOptions } from '$lib/organizations/retention';
 import { inWords } from '$lib/text/names';
 import { commandLine } from '$lib/text/shell';
 
 type Approval = RowOf<'/orgs/{org_id}/approvals'>;
 type GuardedAct = BodyOf<'/orgs/{org_id}/approvals'>['act'];
 
-export function guardedActName({ kind, ...target }: GuardedAct): string {
+export function guardedActName(act: GuardedAct): string {
+  if (act.kind === 'limit_history') return `limit history to ${retentionInWords(act.retention)}`;
+  const { kind, ...target } = act;
   return `${inWords(kind)} ${Object.values(target).filter(Boolean).join('/')}`.trim();
 }
 
@@ -44,6 +47,7 @@ function requestApproval(org_id: string, act: GuardedAct): Act {
           org: org_id,
           formation: 'app_id' in act && act.app_id,
           node: 'node_id' in act && act.node_id,
+          ...('retention' in act && retentionOptions(act.retention)),
           reason: form.text('reason'),
         }),
     },

@@ -22,8 +22,8 @@
   {#snippet children({ enabled })}
     <Notice tone={enabled ? 'well' : 'off'}>
       <strong>The two-person rule is {enabled ? 'enabled' : 'disabled'}.</strong>
-      When it is enabled, deleting the organization, viewing mesh credentials and ejecting a device each require
-      another person's approval.
+      When it is enabled, deleting the organization, viewing mesh credentials, ejecting a device and limiting history
+      each require another person's approval.
       {#snippet actions()}<ActButton act={switchTwoPersonRule(params.org_id, !enabled)} />{/snippet}
     </Notice>
   {/snippet}
