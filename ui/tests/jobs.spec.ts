@@ -1,7 +1,6 @@
 // The UI's ten main tasks. Each starts from the overview and has a budget of clicks.
 
-import { writeFileSync } from 'node:fs';
-import { type Cluster, PREVIOUS, eventually } from './support/cluster';
+import { type Cluster, PREVIOUS, end, eventually } from './support/cluster';
 import { COAST, FIELD, type Site } from './support/site';
 import { expect, needs, test } from './support/test';
 import type { User } from './support/user';
@@ -83,6 +82,8 @@ job('transfer leadership before stopping a node', 2, async ({ user, site, mishap
   await user.click('Transfer leadership');
   await user.sees(/^Safe to stop\./);
   await expect.poll(() => site.leader()).not.toBe(leader);
+  await user.jump('/cluster/audit');
+  await expect(user.row('transferred leadership').first()).toContainText('accepted');
 });
 
 job('read a document, its authors and its history', 1, async ({ user, site, mishap }) => {
@@ -138,9 +139,9 @@ job('see who changed something, and that the log is intact', 2, async ({ user, s
   const sink = await site.sink(site.name('maps'));
   await site.api('PATCH', sink, { filter: { collections: ['positions'] } });
   await user.enter(site, sink);
-  await expect(user.link('History')).toBeVisible();
+  await expect(user.link('Audit log')).toBeVisible();
   await mishap();
-  await user.click(user.link('History'));
+  await user.click(user.link('Audit log'));
   await user.sees('2 entries verified in this browser');
   await user.click(user.row('admin updated a sink').getByLabel('Details'));
   await user.sees('positions');
@@ -172,13 +173,15 @@ job('create a formation and a token for 20 devices', 4, async ({ user, site, mis
   await user.fill('Max uses', '20');
   await mishap();
   await user.click('Create');
-  await user.sees('peat-gateway enrollment request');
-  const [secret, command] = await user.dialog.locator('pre').allInnerTexts();
+  await user.sees('peat-gateway mesh-node');
+  const [, command] = await user.dialog.locator('pre').allInnerTexts();
   await site.startMissing();
-  writeFileSync(`${site.directory}/${name}.token`, secret);
-  await eventually(() => site.shell(command, ''));
-  const tokens: { revoked: boolean }[] = await site.api('GET', `/orgs/acme/formations/${name}/tokens`);
-  expect(tokens.filter(({ revoked }) => !revoked)).toMatchObject([{ max_uses: 20, uses: 1 }]);
+  const device = site.startOnDevice(name, command);
+  await eventually(async () => {
+    const tokens: { revoked: boolean }[] = await site.api('GET', `/orgs/acme/formations/${name}/tokens`);
+    expect(tokens.filter(({ revoked }) => !revoked)).toMatchObject([{ max_uses: 20, uses: 1 }]);
+  });
+  await end(device);
   await site.api('DELETE', `/orgs/acme/formations/${name}`);
 });
 

@@ -29,7 +29,8 @@ test('a new gateway without a token needs no sign-in, and guides the user throug
   await inspect(user, 'empty-overview');
   await user.act('New organization', { ID: 'acme' });
   await user.act('New formation', { ID: 'field' });
-  await user.click('Create');
+  await user.jump(`${FIELD}/tokens`);
+  await user.act('New token');
   await user.sees('I have saved it');
   await inspect(user, 'secret');
   await user.click('I have saved it');

@@ -125,6 +125,12 @@ export class Cluster {
     });
   }
 
+  /** Starts a command that keeps running, as typed on a device: without any of the operator's settings. */
+  startOnDevice(name: string, command: string) {
+    const script = `cd "$HOME"; peat-gateway() { exec "$BINARY" "$@"; }\n${command}`;
+    return this.run(name, ['bash', '-c', script], { HOME: this.directory, BINARY });
+  }
+
   async startMissing(binary = BINARY, probe = 'readyz') {
     for (const node of this.nodes)
       node.process ??= this.run(node.name, [binary, 'serve'], {

@@ -14,6 +14,7 @@ export async function obtainSecret<Made>(
     const value = secretOf(made);
     if (value)
       return {
+        made,
         value,
         text: `This secret is shown only once.${tries > 1 ? ' An earlier secret was lost in transit and has been revoked.' : ''}`,
       };

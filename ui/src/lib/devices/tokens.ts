@@ -21,6 +21,20 @@ export function tokenState(
   return ended ? { tone: 'off', text: ended } : { tone: 'well', text: 'valid' };
 }
 
+/** Creates a token, and returns it with its secrets and the notice to show with them. */
+export async function issueToken(
+  { org_id, app_id }: InFormation,
+  settings: Omit<Schemas['TokenBody'], 'app_id'>,
+) {
+  const body = { ...settings, app_id };
+  const { made, value, text } = await obtainSecret(
+    () => send('post', '/orgs/{org_id}/tokens', { org_id }, { body }),
+    ({ token }) => token,
+    (lost) => send('post', '/orgs/{org_id}/tokens/{token_id}/revoke', lost),
+  );
+  return { token: made, value, text };
+}
+
 export function createToken({ org_id, app_id }: InFormation): Act {
   return {
     label: 'New token',
@@ -39,34 +53,18 @@ export function createToken({ org_id, app_id }: InFormation): Act {
     },
     async run(form) {
       const lifeMs = form.milliseconds('expires_at');
-      const body = {
-        ...rightsOf(form),
-        app_id,
-        label: form.text('label'),
-        max_uses: form.integer('max_uses'),
-        expires_at: lifeMs && Date.now() + connection.skewMs + lifeMs,
-      };
-      const { value, text } = await obtainSecret(
-        () => send('post', '/orgs/{org_id}/tokens', { org_id }, { body }),
-        ({ token }) => token,
-        (lost) => send('post', '/orgs/{org_id}/tokens/{token_id}/revoke', lost),
-      );
-      const file = `${app_id}.token`;
-      return {
-        secret: {
-          title: `Token for ${app_id}`,
-          text,
-          value,
-          file,
-          command: commandLine('enrollment request "$(hostname)"', [], {
-            url: location.origin,
-            org: org_id,
-            formation: app_id,
-            'key-file': 'device.key',
-            'token-file': file,
-          }),
+      const { token, value, text } = await issueToken(
+        { org_id, app_id },
+        {
+          ...rightsOf(form),
+          label: form.text('label'),
+          max_uses: form.integer('max_uses'),
+          expires_at: lifeMs && Date.now() + connection.skewMs + lifeMs,
         },
-      };
+      );
+      const secret = { title: `Token for ${app_id}`, text, value, file: `${app_id}.token` };
+      const command = token.join && commandLine('mesh-node --name "$(hostname)"', [], { join: token.join });
+      return { secret: { ...secret, command: command ?? undefined } };
     },
   };
 }
@@ -81,7 +79,7 @@ export function retireToken(token: Token): Act {
     dialog: {
       title: `${label} the token “${token.label}”`,
       submit: label,
-      text: 'No more devices can enroll with this token. Devices that already enrolled are not affected.',
+      text: 'No more devices can enroll with this token or its join string. Devices that already enrolled are not affected.',
       command: () => commandLine(`token ${verb}`, [token.token_id], { org: token.org_id }),
     },
     async run() {

@@ -8,20 +8,13 @@
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import type { Tone } from '$lib/components/tone';
-  import { type Sink, sinkName, sinkState } from '$lib/sinks/states';
+  import { type Sink, passesFilter, sinkName, sinkState } from '$lib/sinks/states';
 
   let { org_id, app_id, document_id, changedAt }: InFormation & { document_id: string; changedAt: number } =
     $props();
 
   function delivery(sink: Sink): { tone: Tone; text: string } {
-    const { app_ids = [], collections = [], key_prefixes = [] } = sink.filter;
-    const passes = (list: string[], fits: (item: string) => boolean) => !list.length || list.some(fits);
-    if (!(
-      passes(app_ids, (id) => id === app_id) &&
-      passes(collections, (name) => document_id.split(':')[0] === name) &&
-      passes(key_prefixes, (prefix) => document_id.startsWith(prefix))
-    ))
-      return { tone: 'off', text: 'excluded by filter' };
+    if (!passesFilter(sink, { app_id, document_id })) return { tone: 'off', text: 'excluded by filter' };
     const letters = read('/orgs/{org_id}/sinks/{sink_id}/dead-letters', sink, {
       app_id,
       document_id,

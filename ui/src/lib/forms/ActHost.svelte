@@ -10,12 +10,14 @@
   import { acts } from '$lib/forms/acts.svelte';
 
   const TOAST_MS = 8000;
+  const ERROR_TOAST_MS = 20_000;
+  let held = $state.raw<typeof acts.toast>();
   const act = $derived(acts.open?.());
 
   $effect(() => {
-    // A toast with an error or an Undo button stays until it is dismissed.
-    if (!acts.toast || acts.toast.problem || acts.toast.undo) return;
-    const timer = setTimeout(() => (acts.toast = undefined), TOAST_MS);
+    // A toast with an Undo button stays until it is dismissed, and any toast stays while it is being read.
+    if (!acts.toast || acts.toast.undo || held === acts.toast) return;
+    const timer = setTimeout(() => (acts.toast = undefined), acts.toast.problem ? ERROR_TOAST_MS : TOAST_MS);
     return () => clearTimeout(timer);
   });
 </script>
@@ -27,7 +29,7 @@
   <Dialog {title}>
     <p>{text}</p>
     <Code label="Secret" text={value} />
-    {#if command}<Code label="On the device, with the secret saved as {file}" text={command} />{/if}
+    {#if command}<Code label="To connect a simulated device, run" text={command} />{/if}
     <div class="row">
       <button onclick={() => saveFile(file, `${value}\n`)}>Save as file</button>
       <span class="grow"></span>
@@ -36,7 +38,13 @@
   </Dialog>
 {/if}
 
-<div role="status">
+<div
+  role="status"
+  onpointerenter={() => (held = acts.toast)}
+  onpointerleave={() => (held = undefined)}
+  onfocusin={() => (held = acts.toast)}
+  onfocusout={() => (held = undefined)}
+>
   {#if acts.toast}
     {const { message, undo, problem } = $derived(acts.toast)}
     <div class="toast panel">

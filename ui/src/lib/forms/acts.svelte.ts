@@ -59,6 +59,14 @@ export interface Outcome {
   next?: Act;
 }
 
+/** Returns the action for use in a guided sequence: it doesn't leave the page or start another action. */
+export function inPlace(act: Act): Act {
+  return {
+    ...act,
+    run: async (form, base) => ({ ...(await act.run(form, base)), address: undefined, next: undefined }),
+  };
+}
+
 class Acts {
   /** The current page's actions. They are functions, so that an open dialog sees the latest revision. */
   offered = new SvelteSet<() => Act>();

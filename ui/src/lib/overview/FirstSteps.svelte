@@ -1,14 +1,15 @@
-<!-- @component The four setup steps of a new installation, checked off as they are completed. -->
+<!-- @component The steps from a new installation to a delivered document, checked off as they are completed. -->
 <script lang="ts">
   import { read } from '$lib/api/cache';
+  import { flow } from '$lib/api/flow.svelte';
   import type { InOrganization } from '$lib/api/routes';
   import Part from '$lib/components/Part.svelte';
   import State from '$lib/components/State.svelte';
-  import { createToken } from '$lib/devices/tokens';
-  import { createFormation } from '$lib/formations/acts';
+  import { createFormation, formationPage } from '$lib/formations/acts';
   import ActButton from '$lib/forms/ActButton.svelte';
+  import { inPlace } from '$lib/forms/acts.svelte';
   import { createOrganization } from '$lib/organizations/acts';
-  import { createSink } from '$lib/sinks/acts';
+  import { createFirstSink } from '$lib/sinks/acts';
 
   let { organization }: { organization?: InOrganization } = $props();
   const usage = $derived(organization && read('/orgs/{org_id}/usage', organization).data);
@@ -27,18 +28,16 @@
       act: organization && createFormation(organization),
     },
     {
-      title: 'Create a token',
-      text: 'Devices present it to get a certificate.',
-      done: usage?.by_formation.some(
-        ({ tokens, certificates, documents }) => tokens || certificates.used || documents.used,
-      ),
-      act: organization && formation && createToken({ ...organization, ...formation }),
+      title: 'Add a sink',
+      text: 'Changes flow to files, a webhook, Kafka, NATS, Redis or Postgres.',
+      done: !!usage?.sinks.used,
+      act: organization && createFirstSink(organization),
     },
     {
-      title: 'Add a sink',
-      text: 'Changes flow to Kafka, NATS, Redis, Postgres, a webhook or files.',
-      done: !!usage?.sinks.used,
-      act: organization && createSink(organization),
+      title: 'Connect a device',
+      text: 'Run one command, and watch its first document arrive in the sink.',
+      done: flow.sinks.some(({ delivered, acknowledged }) => delivered ?? acknowledged),
+      href: organization && formation && `${formationPage({ ...organization, ...formation })}/connect`,
     },
   ]);
   const next = $derived(steps.find(({ done }) => !done));
@@ -54,7 +53,9 @@
           {#if step.done}
             <State tone="well" text="done" />
           {:else if step.act}
-            <ActButton act={step.act} primary={step === next} />
+            <ActButton act={inPlace(step.act)} primary={step === next} />
+          {:else if step.href}
+            <a class={['button', { primary: step === next }]} href={step.href}>Connect a device</a>
           {/if}
         </li>
       {/each}

@@ -60,9 +60,11 @@ export function destinations() {
 const TITLES: Record<string, string> = {
   orgs: 'Organizations',
   certificates: 'Devices',
+  connect: 'Connect a device',
   idps: 'Identity providers',
   'policy-rules': 'Admission rules',
   check: 'Check access',
+  api: 'API reference',
   'refused-devices': 'Rejected devices',
 };
 

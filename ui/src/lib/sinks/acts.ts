@@ -176,6 +176,11 @@ export function createSink({ org_id }: InOrganization, values: Values = {}): Act
   };
 }
 
+/** Like `createSink`, with defaults that need no other server. */
+export function createFirstSink(organization: InOrganization): Act {
+  return createSink(organization, { kind: 'File', 'File/name': 'events', start: 'earliest' });
+}
+
 export function changeSink(sink: Sink): Act {
   const values = sinkValues(sink);
   const patchOf = (form: Entered) => ({

@@ -1,3 +1,4 @@
+import { connection } from '$lib/api/connection.svelte';
 import { flow } from '$lib/api/flow.svelte';
 import type { InOrganization, Schemas } from '$lib/api/routes';
 import type { Tone } from '$lib/components/tone';
@@ -17,6 +18,8 @@ const STATES: Record<string, { tone: Tone; label: string; phrase: string } | und
 /** Returns how to display a state. An unknown state from a newer gateway is shown by its API name. */
 export function sinkState(state: string, warnings = 0): { tone: Tone; label: string; phrase: string } {
   if (state === 'running' && warnings > 0) return { tone: 'warn', label: 'at risk', phrase: 'has a warning' };
+  if (state === 'running' && connection.uncertain)
+    return { tone: 'off', label: 'unknown', phrase: 'is in an unknown state' };
   return STATES[state] ?? { tone: 'warn', label: state, phrase: `is ${inWords(state)}` };
 }
 
@@ -42,5 +45,20 @@ export function eventsBehind({ org_id }: InOrganization): number {
     ...Object.values(flow.latest[org_id]?.sinks ?? {})
       .filter(({ state }) => state !== 'paused')
       .map(({ behind }) => behind),
+  );
+}
+
+/** Returns whether a sink's filter admits a document and, if given, the kind of its event. */
+export function passesFilter(
+  { filter }: Sink,
+  { app_id, document_id, kind }: { app_id: string; document_id: string; kind?: string },
+): boolean {
+  const passes = (list: string[] | undefined, fits: (item: string) => boolean) =>
+    !list?.length || list.some(fits);
+  return (
+    passes(filter.app_ids, (id) => id === app_id) &&
+    passes(filter.collections, (name) => document_id.split(':')[0] === name) &&
+    passes(filter.key_prefixes, (prefix) => document_id.startsWith(prefix)) &&
+    passes(filter.kinds, (listed) => !kind || listed === kind)
   );
 }

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
   import Figure from '$lib/components/Figure.svelte';
   import Id from '$lib/components/Id.svelte';
   import Name from '$lib/components/Name.svelte';
@@ -7,28 +8,22 @@
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
+  import { orUnknown } from '$lib/components/tone';
   import { devicePage } from '$lib/devices/certificates';
   import Completeness from '$lib/formations/Completeness.svelte';
   import { MESH_ACCESS, POLICIES, changeFormation } from '$lib/formations/acts';
-  import { commandLine, shellWord } from '$lib/text/shell';
-  import { duration } from '$lib/text/units';
+  import { commandLine } from '$lib/text/shell';
+  import { counted, duration } from '$lib/text/units';
 
   let { params } = $props();
   const formation = $derived(read('/orgs/{org_id}/formations/{app_id}', params).data);
   const use = $derived(
     read('/orgs/{org_id}/usage', params).data?.by_formation.find(({ app_id }) => app_id === params.app_id),
   );
-  const startNode = $derived.by(() => {
-    const address = formation?.mesh_addresses[0] ?? `HOST:${formation?.mesh_port ?? 'PORT'}`;
-    const run = (verb: string) => commandLine(`formation ${verb}`, [params.app_id], { org: params.org_id });
-    const node = 'peat-gateway mesh-node --name unit-1';
-    if (!formation?.shared_port)
-      return `${run('credentials')} |\n  ${node} --credentials - --peer ${shellWord(`peat-gateway@${address}`)}`;
-    // On the shared port, a device must enroll, and can't derive the gateway's ID from its name.
-    const token = formation.enrollment_policy === 'Controlled' ? ' --token-file token' : '';
-    const mesh = `--mesh ${shellWord(formation.mesh_id)} --formation ${shellWord(params.app_id)}`;
-    return `gateway=$(${run('gateway')})@${shellWord(address)}\n${node} ${mesh} --state unit-1${token} --enroll "$gateway" --peer "$gateway"`;
-  });
+  const startNode = $derived(
+    `${commandLine('token create', [params.app_id], { org: params.org_id, label: 'unit-1', uses: '1', join: true })} |\n  peat-gateway mesh-node --name unit-1 --join-file -`,
+  );
+  const rejected = $derived(read('/completeness', {}, params).data?.[0]?.gaps_by_reason.device_rejected);
 </script>
 
 <div class="figures">
@@ -56,7 +51,7 @@
         <dt>Address</dt>
         <dd>
           {formation.mesh_addresses.join(', ') ||
-            (formation.mesh_port ? `UDP port ${formation.mesh_port}` : 'no fixed port; see PEAT_MESH_BIND')}
+            (formation.mesh_port ? `UDP port ${formation.mesh_port}` : 'not known yet')}
           {#if formation.shared_port}(shared port){/if}
         </dd>
         <dt>Static peers</dt>
@@ -72,11 +67,21 @@
 <Part title="Device connections">
   <Table
     label="Device connections"
-    source={read('/orgs/{org_id}/formations/{app_id}/peers', params)}
+    listing={{
+      noun: 'device',
+      sorts: { Device: 'node_id', State: 'connected', 'Lag (documents)': 'documents_behind' },
+      shows: [
+        ['connected:true', 'connected'],
+        ['connected:false', 'offline'],
+      ],
+    }}
+    source={read('/orgs/{org_id}/formations/{app_id}/peers', params, listQuery())}
     key={({ endpoint_id }) => endpoint_id}
     columns={['Device', 'State', 'Since', 'Address', 'Lag (documents)']}
     numeric={['Lag (documents)']}
-    empty="No devices have connected yet."
+    empty={rejected
+      ? `No devices are connected. The gateway rejected ${counted(rejected, 'device')} without a valid certificate.`
+      : 'No devices have connected yet.'}
     command={startNode}
   >
     {#snippet cells(peer)}
@@ -90,7 +95,11 @@
         {/if}
       </td>
       <td>
-        <State tone={peer.connected ? 'well' : 'off'} text={peer.connected ? 'connected' : 'offline'} />
+        <State
+          {...orUnknown(
+            peer.connected ? { tone: 'well', text: 'connected' } : { tone: 'off', text: 'offline' },
+          )}
+        />
       </td>
       <td><Time at={peer.connected_since ?? peer.last_seen} /></td>
       <td>{peer.addresses.join(', ')}</td>

@@ -2,11 +2,15 @@
   import { param, pickParams } from '$lib/address';
   import { read } from '$lib/api/cache';
   import { connection } from '$lib/api/connection.svelte';
+  import { listQuery } from '$lib/api/listing';
+  import { session } from '$lib/api/session.svelte';
   import Filter from '$lib/components/Filter.svelte';
   import Name from '$lib/components/Name.svelte';
+  import Part from '$lib/components/Part.svelte';
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
+  import { orUnknown } from '$lib/components/tone';
   import {
     certificateState,
     devicePage,
@@ -14,8 +18,8 @@
     registerCertificate,
   } from '$lib/devices/certificates';
   import { rightsSummary } from '$lib/devices/rights';
-  import ActButton from '$lib/forms/ActButton.svelte';
-  import { DAY_MS } from '$lib/text/units';
+  import { formationPage } from '$lib/formations/acts';
+  import { DAY_MS, amount, counted } from '$lib/text/units';
 
   let { params } = $props();
   const source = $derived(
@@ -26,46 +30,88 @@
         org_id: params.org_id,
         app_id: params.app_id,
         ...pickParams('name'),
+        ...listQuery(),
         expiring_within_ms: param('show') ? 7 * DAY_MS : undefined,
       },
     ),
   );
+  const peers = $derived(
+    session.may('formation:read', params)
+      ? read('/orgs/{org_id}/formations/{app_id}/peers', params).data
+      : undefined,
+  );
+  const backlogs = $derived(new Map(peers?.map((peer) => [peer.endpoint_id, peer.documents_behind])));
+  const uncertified = $derived(peers?.filter(({ node_id }) => !node_id).length);
 </script>
 
-<div class="row filters">
-  <Filter name="name" label="Name prefix" /><Filter
-    name="show"
-    label="Show"
-    choices={[
-      ['', 'all'],
-      ['ending', 'expiring within a week'],
-    ]}
-  />
-  <span class="grow wide-only"></span>
-  <div class="row">
-    <ActButton act={registerCertificate(params)} /><ActButton act={issueCertificate(params)} />
-  </div>
-</div>
-<Table
-  label="Devices"
-  {source}
-  key={({ node_id }) => node_id}
-  filters={['name', 'show']}
-  columns={['Device', 'Certificate', 'Last seen', 'Tier', 'Issued by', 'Expires']}
-  empty="No devices have a certificate yet. Devices get one when they enroll."
->
-  {#snippet cells(device)}
-    <td><a href={devicePage(params, device.node_id)}><Name text={device.node_id} /></a></td>
-    <td><State {...certificateState(device, connection.now)} /></td>
-    <td>
-      {#if device.connected}
-        <State tone="well" text="connected" />
-      {:else}
-        <Time at={device.last_seen} only="age" />
-      {/if}
-    </td>
-    <td>{rightsSummary(device)}</td>
-    <td><Name text={device.issued_by} /></td>
-    <td><Time at={device.valid_until} only="age" /></td>
-  {/snippet}
-</Table>
+<Part title="Devices" offers={[registerCertificate(params), issueCertificate(params)]}>
+  <Table
+    label="Devices"
+    listing={{
+      noun: 'device',
+      sorts: {
+        Device: 'node_id',
+        Certificate: 'state',
+        'Last seen': 'last_seen',
+        Tier: 'tier',
+        'Issued by': 'issued_by',
+        Expires: 'valid_until',
+      },
+      shows: [
+        ['connected:true', 'connected'],
+        ['connected:false', 'offline'],
+        ['state:valid', 'valid'],
+        ['state:expired', 'expired'],
+        ['state:revoked', 'revoked'],
+      ],
+    }}
+    {source}
+    key={({ node_id }) => node_id}
+    filters={['name', 'show']}
+    columns={['Device', 'Certificate', 'Last seen', 'Lag (documents)', 'Tier', 'Issued by', 'Expires']}
+    numeric={['Lag (documents)']}
+    empty="No devices have a certificate yet. Devices get one when they enroll."
+  >
+    {#snippet cells(device)}
+      <td><a href={devicePage(params, device.node_id)}><Name text={device.node_id} /></a></td>
+      <td><State {...certificateState(device, connection.now)} /></td>
+      <td>
+        {#if device.connected}
+          <State {...orUnknown({ tone: 'well', text: 'connected' })} />
+        {:else}
+          <Time at={device.last_seen} only="age" />
+        {/if}
+      </td>
+      <td>
+        {const backlog = $derived(backlogs.get(device.public_key))}
+        {#if typeof backlog !== 'number'}
+          <span class="quiet">unknown</span>
+        {:else if device.connected}
+          {amount(backlog)}
+        {:else}
+          <span class="quiet">{amount(backlog)} when last seen</span>
+        {/if}
+      </td>
+      <td>{rightsSummary(device)}</td>
+      <td><Name text={device.issued_by} /></td>
+      <td><Time at={device.valid_until} only="age" /></td>
+    {/snippet}
+    {#snippet controls()}
+      <Filter
+        name="show"
+        label="Expires"
+        choices={[
+          ['', 'any time'],
+          ['ending', 'within a week'],
+        ]}
+      />
+    {/snippet}
+  </Table>
+</Part>
+{#if uncertified}
+  <p class="quiet">
+    Not listed: {counted(uncertified, 'device')} without a certificate. See
+    <a href={formationPage(params)}>device connections</a>
+    .
+  </p>
+{/if}

@@ -1,5 +1,6 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
   import Id from '$lib/components/Id.svelte';
   import Name from '$lib/components/Name.svelte';
   import Table from '$lib/components/Table.svelte';
@@ -10,9 +11,14 @@
   let { params } = $props();
 </script>
 
+<p class="quiet">
+  A revoked device can't connect again with its key. <em>Eject</em>
+  also revokes every device whose certificate it signed.
+</p>
 <Table
   label="Revocations"
-  source={read('/orgs/{org_id}/formations/{app_id}/revocations', params)}
+  listing={{ noun: 'revocation', sorts: { Device: 'node_id', Revoked: 'revoked_at', By: 'revoked_by' } }}
+  source={read('/orgs/{org_id}/formations/{app_id}/revocations', params, listQuery())}
   key={({ public_key }) => public_key}
   columns={['Device', 'Revoked', 'By', 'Reason', 'Key', '']}
   empty="No revoked certificates."

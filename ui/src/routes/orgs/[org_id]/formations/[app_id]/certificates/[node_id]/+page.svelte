@@ -73,10 +73,16 @@
         <dd>{device.serial}, generation {device.generation}</dd>
       </dl>
     </div>
+    <p class="quiet">
+      <em>Revoke</em>
+      disconnects this device and never admits its key again.
+      <em>Eject</em>
+      also revokes every device whose certificate it signed. Eject a device that was captured.
+    </p>
   {/snippet}
 </Loaded>
 {#if audits}
-  <Part title="History">
+  <Part title="Audit log">
     <AuditLog {org_id} query={{ app_id, target: `certificate/${org_id}/${app_id}/${node_id}` }} />
   </Part>
 {/if}
