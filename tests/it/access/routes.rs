@@ -151,7 +151,7 @@ fn every_route_allows_denies_or_hides_according_to_the_role_table() {
 
 /// Lists the routes that appear in only one of `routes.txt` and the OpenAPI document.
 fn unlisted(document: &Value) -> Vec<String> {
-    let mut served = BTreeSet::from(["GET /openapi.json".to_owned()]);
+    let mut served = BTreeSet::new();
     for (path, item) in document["paths"].as_object().expect("an object") {
         let guarded = item
             .as_object()

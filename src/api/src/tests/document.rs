@@ -36,7 +36,7 @@ async fn the_document_is_served_and_complete() {
             let responses = operation["responses"].as_object().unwrap();
             let described = |response: &Value| response["description"].as_str() != Some("");
             assert!(responses.values().all(described), "{what}");
-            let public = auth::is_public(path) || path == "/openapi.json";
+            let public = auth::is_public(path);
             assert_eq!(operation["security"].is_array(), !public, "{what}");
             let named: Vec<_> = operation["parameters"]
                 .as_array()
