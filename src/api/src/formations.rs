@@ -1,9 +1,10 @@
 //! Routes for formations. Each formation is one mesh.
 
 use axum::extract::State;
-use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
+use axum::http::Uri;
+use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
 use peat_gateway_api_types::{
-    CredentialsView, DeletionPreview, FormationBody, FormationPatch, FormationView,
+    CredentialsView, DeletionPreview, FormationBody, FormationPatch, FormationView, GatewayIdentity,
 };
 use peat_gateway_control::formations::{FormationChanges, NewFormation, SharedKey};
 use peat_gateway_control::removal::Part;
@@ -17,6 +18,7 @@ use super::deletion::{Deletion, delete};
 use super::paging::{Paging, cursor_after};
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
+use super::selection::{ROWS_MAX, Selection};
 use crate::convert::formations::{credentials_view, enrollment_changes, formation_view};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -26,6 +28,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(suspend_formation))
         .routes(routes!(resume_formation))
         .routes(routes!(get_mesh_credentials))
+        .routes(routes!(get_gateway_identity))
 }
 
 fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
@@ -38,15 +41,23 @@ fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
     get,
     path = "/orgs/{org_id}/formations",
     tag = "formations",
-    params(PageQuery),
+    params(PageQuery, ListQuery),
     responses((status = 200, body = [FormationView]))
 )]
 async fn list_formations(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    request: ReadRequest<PageQuery>,
+    uri: Uri,
+    request: ReadRequest<(PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<FormationView>> {
-    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let (page, list) = request.parameters;
+    let Paging { limit, cursor } = page.try_into()?;
+    if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
+        let service = api.service.clone();
+        let to_view = move |formation| formation_view(formation, &service);
+        let all = api.service.formations.list(&request.call, &org, None, ROWS_MAX).await?;
+        return selection.respond(&uri, all, to_view).await;
+    }
     let reply = api.service.formations.list(&request.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {
@@ -213,4 +224,20 @@ async fn get_mesh_credentials(
 ) -> HandlerResult<CredentialsView> {
     let reply = api.service.formations.export_credentials(&request.call, &org, &app).await?;
     Ok(ApiResponse::of(reply, credentials_view).secret())
+}
+
+/// Returns the gateway's public identity in the formation's mesh.
+#[utoipa::path(
+    get,
+    path = "/orgs/{org_id}/formations/{app_id}/gateway",
+    tag = "formations",
+    responses((status = 200, body = GatewayIdentity))
+)]
+async fn get_gateway_identity(
+    State(api): State<Api>,
+    Ids((org, app)): Ids<(String, String)>,
+    request: ReadRequest<()>,
+) -> HandlerResult<GatewayIdentity> {
+    let reply = api.service.formations.gateway_id(&request.call, &org, &app).await?;
+    Ok(ApiResponse::of(reply, |id| GatewayIdentity { gateway_id: id.to_string() }))
 }

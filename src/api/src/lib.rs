@@ -35,6 +35,7 @@ mod enrollment;
 mod etag_and_gzip;
 mod formations;
 mod health;
+mod history;
 mod inbox;
 mod jobs;
 mod journal;
@@ -61,6 +62,7 @@ mod rules;
 mod schemas;
 mod scope;
 mod security_headers;
+mod selection;
 mod sinks;
 mod snapshot;
 mod storage_metrics;
@@ -153,7 +155,7 @@ impl Deref for Api {
 ///
 /// Rejected requests are counted, but only [`serve`] writes them to the audit log.
 pub fn router(service: Service, settings: ApiSettings) -> Router {
-    build(service, settings, CancellationToken::new())
+    Server::new(service, settings, CancellationToken::new()).into_router()
 }
 
 /// Serves the API until `shutdown` is canceled, then drains: stops accepting connections, closes live
@@ -164,43 +166,83 @@ pub async fn serve(
     settings: ApiSettings,
     shutdown: CancellationToken,
 ) {
-    let recorder = tokio::spawn(service.rejections.clone().run(shutdown.clone()));
-    let certificate = settings.certificate.clone();
-    let router = build(service.clone(), settings, shutdown.clone());
-    let drained = CancellationToken::new();
-    let serving = async {
-        connections::serve(listener, certificate, router, Limits::default(), shutdown).await;
-        drained.cancel();
-    };
-    tokio::join!(serving, service.access_log.clone().run(drained.clone()));
-    if let Err(error) = recorder.await
-        && error.is_panic()
-    {
-        tracing::error!(%error, "the task that records rejected requests panicked");
-    }
+    Server::new(service, settings, shutdown).serve(listener).await;
 }
 
-fn build(service: Service, settings: ApiSettings, shutdown: CancellationToken) -> Router {
-    let (router, document) = routes().split_for_parts();
-    let shared = Shared {
-        service,
-        access: settings.access,
-        trusted_proxies: settings.trusted_proxies,
-        allow_plain_http: settings.allow_plain_http,
-        metrics: Metrics::register(&settings.registry),
-        ui: settings.ui,
-        draining: settings.draining,
-        notices: settings.notices,
-        shutdown,
-        openapi: openapi::render(&document).into(),
-    };
-    let api = Api(Arc::new(shared));
-    router
-        .fallback(page::fallback)
-        .method_not_allowed_fallback(problem::wrong_method)
-        .layer(from_fn_with_state(api.clone(), layers::middleware))
-        .merge(page::routes())
-        .with_state(api)
+/// A node's API, which also reports the node's health and metrics outside of requests. Cheap to clone.
+#[derive(Clone)]
+pub struct Server {
+    api: Api,
+    routes: Router<Api>,
+    certificate: Option<ServerCertificate>,
+    tiles: Option<page::MapTiles>,
+}
+
+impl Server {
+    /// Registers the API's metrics. Requests are served once [`Server::serve`] runs.
+    pub fn new(service: Service, settings: ApiSettings, shutdown: CancellationToken) -> Self {
+        let (routes, document) = routes().split_for_parts();
+        let shared = Shared {
+            service,
+            access: settings.access,
+            trusted_proxies: settings.trusted_proxies,
+            allow_plain_http: settings.allow_plain_http,
+            metrics: Metrics::register(&settings.registry),
+            ui: settings.ui,
+            draining: settings.draining,
+            notices: settings.notices,
+            shutdown,
+            openapi: openapi::render(&document).into(),
+        };
+        Self { api: Api(Arc::new(shared)), routes, certificate: settings.certificate, tiles: None }
+    }
+
+    /// Makes the UI's map load tiles from a URL with `{z}`, `{x}` and `{y}`, and show `credit` for them.
+    #[must_use]
+    pub fn with_map_tiles(self, url: Option<&str>, credit: Option<&str>) -> Self {
+        let tiles = url.and_then(|url| page::MapTiles::new(url, credit.unwrap_or_default()));
+        Self { tiles, ..self }
+    }
+
+    /// Returns the node's readiness, alarms and problems.
+    pub fn health(&self) -> peat_gateway_api_types::HealthView {
+        self.api.health()
+    }
+
+    /// Returns all of the node's metrics in the Prometheus text format.
+    ///
+    /// # Errors
+    /// A metric can't be encoded.
+    pub fn metrics(&self) -> Result<Vec<u8>, prometheus::Error> {
+        self.api.render_metrics(true)
+    }
+
+    /// See [`serve`].
+    pub async fn serve(self, listener: TcpListener) {
+        let (service, shutdown) = (self.api.service.clone(), self.api.shutdown.clone());
+        let recorder = tokio::spawn(service.rejections.clone().run(shutdown.clone()));
+        let (certificate, router) = (self.certificate.clone(), self.into_router());
+        let drained = CancellationToken::new();
+        let serving = async {
+            connections::serve(listener, certificate, router, Limits::default(), shutdown).await;
+            drained.cancel();
+        };
+        tokio::join!(serving, service.access_log.clone().run(drained.clone()));
+        if let Err(error) = recorder.await
+            && error.is_panic()
+        {
+            tracing::error!(%error, "the task that records rejected requests panicked");
+        }
+    }
+
+    fn into_router(self) -> Router {
+        self.routes
+            .fallback(page::fallback)
+            .method_not_allowed_fallback(problem::wrong_method)
+            .layer(from_fn_with_state(self.api.clone(), layers::middleware))
+            .merge(page::routes(self.tiles))
+            .with_state(self.api)
+    }
 }
 
 /// All routes with their documentation. A route that isn't here isn't served.
@@ -214,6 +256,7 @@ fn routes() -> OpenApiRouter<Api> {
         .merge(members::routes())
         .merge(keys::routes())
         .merge(organizations::routes())
+        .merge(history::routes())
         .merge(providers::routes())
         .merge(formations::routes())
         .merge(enrollment::routes())

@@ -24,6 +24,7 @@ use zeroize::Zeroizing;
 use super::certificate::hexadecimal;
 use super::fields::{columns, field};
 use super::grant::{self, Grant};
+use super::input::json_problem;
 use super::output::Column;
 use super::{Connection, Exit, Failure, output};
 
@@ -32,7 +33,7 @@ use super::{Connection, Exit, Failure, output};
 pub struct Arguments {
     #[command(flatten)]
     connection: Connection,
-    /// Organization ID
+    /// Organization ID or display name [default: the context's]
     #[arg(long, global = true)]
     org: Option<String>,
     /// Formation ID
@@ -48,9 +49,8 @@ enum Verb {
     List,
     /// Undo a denial, so that the request is pending again
     Reopen {
-        /// Public key of the device, as shown by `list`
-        #[arg(value_parser = hexadecimal)]
-        public_key: String,
+        /// Public key or node ID of the device, as shown by `list`
+        device: String,
     },
     /// Approve a pending device
     Approve {
@@ -64,13 +64,14 @@ enum Verb {
     },
     /// Deny a pending device
     Deny {
-        /// Public key of the device, as shown by `list`
-        #[arg(value_parser = hexadecimal)]
-        public_key: String,
+        /// Public key or node ID of the device, as shown by `list`
+        device: String,
         /// Reason, which is returned to the device
         #[arg(long, default_value = "")]
         reason: String,
     },
+    /// Create a single-use token, or a certificate, for each device in a CSV file
+    Import(super::import::Arguments),
     /// Enroll as a device: send a signed request and print the JSON response, which is secret
     #[command(arg = bearer_token_file())]
     Request {
@@ -122,17 +123,18 @@ const SCOPE_COLUMNS: &[Column] = columns! { InboxEntry: ("ORG", org_id), ("FORMA
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
     if matches!(arguments.verb, Verb::List) && arguments.formation.is_none() {
-        let scope = ScopeQuery { org_id: arguments.org, app_id: None };
+        let scope = ScopeQuery { org_id: context.optional_org(arguments.org).await?, app_id: None };
         let request = requests::list_all_enrollments().query(&scope);
         return context.list(request, &[SCOPE_COLUMNS, COLUMNS].concat()).await;
     }
     let client = &context.client;
-    let org = super::required_org(arguments.org.as_deref())?;
+    let org = &*context.org(arguments.org).await?;
     let app = super::required_formation(arguments.formation.as_deref())?;
     let response = match arguments.verb {
         Verb::List => {
             return context.list(requests::list_enrollment_requests(org, app), COLUMNS).await;
         }
+        Verb::Import(import) => return super::import::run(&context, (org, app), import).await,
         Verb::Approve { public_key, node, grant } => {
             let body = ApprovalBody {
                 node_id: node,
@@ -145,10 +147,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .await?
                 .into_json()
         }
-        Verb::Reopen { public_key } => {
+        Verb::Reopen { device } => {
+            let public_key = context.requested_key((org, app), &device).await?;
             client.send(requests::reopen_enrollment(org, app, public_key)).await?.into_json()
         }
-        Verb::Deny { public_key, reason } => {
+        Verb::Deny { device, reason } => {
+            let public_key = context.requested_key((org, app), &device).await?;
             let request = requests::deny_enrollment(org, app, public_key, &DenialBody { reason });
             client.send(request).await?.into_json()
         }
@@ -208,8 +212,9 @@ impl SavedEnrollment {
         let text = Process.read_file(file).map(Zeroizing::new);
         let text = text.map_err(|error| failed(error.to_string()))?;
         let response = serde_json::from_str(&text);
-        let response =
-            response.map_err(|_| failed("it isn't the output of `request`".to_owned()))?;
+        let response = response.map_err(|error| {
+            failed(format!("it isn't the output of `request`: {}", json_problem(&error)))
+        })?;
         Ok(Self { file: file.to_owned(), response })
     }
 

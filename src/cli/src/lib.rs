@@ -16,18 +16,24 @@ mod compat;
 mod completeness;
 mod confirm;
 mod connection;
+mod contexts;
 pub mod credential_files;
+mod declarative;
 mod document;
 mod enrollment;
+pub mod examples;
 mod fields;
 mod formation;
 mod grant;
+mod history;
 mod idp;
+mod import;
 mod input;
 mod job;
 mod journal;
 mod keys;
 mod login;
+mod names;
 mod newest;
 mod org;
 pub mod output;
@@ -40,10 +46,12 @@ mod rule;
 pub mod runtime;
 mod sink;
 mod snapshot;
+mod support_bundle;
 mod token;
 pub mod tool;
 mod upgrade;
 mod vitals;
+mod words;
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -65,6 +73,8 @@ use runtime::on_this_thread;
 /// A command that calls the gateway's API, or that works offline on the gateway's files.
 #[derive(Subcommand, Debug)]
 pub enum Command {
+    /// Save and select named contexts: a cluster's URLs, CA, token and default organization
+    Context(contexts::Arguments),
     /// Sign in through an identity provider; later commands use the session
     Login(login::Arguments),
     /// Revoke the session that `login` stored
@@ -101,6 +111,12 @@ pub enum Command {
     Session(access::Arguments<access::session::Verb>),
     /// Manage two-person approval of dangerous actions
     Approval(access::Arguments<access::approval::Verb>),
+    /// Print organizations and their resources as YAML, with references in place of secrets
+    Export(declarative::ExportArguments),
+    /// Show how the cluster differs from YAML files; exits with status 8 if it does
+    Diff(declarative::DiffArguments),
+    /// Change the cluster to match YAML files
+    Apply(declarative::ApplyArguments),
     /// Search, export, verify and forward the audit log
     Audit(audit::Arguments),
     /// Manage long-running jobs: redrives, rewraps, verifications and backups
@@ -115,19 +131,28 @@ pub enum Command {
     MigrateKeys(keys::MigrateArguments),
     /// Save, inspect and restore snapshots of the full state
     Snapshot(snapshot::Arguments),
+    /// Collect status, redacted configuration, metrics and recent problems from all nodes into one file
+    SupportBundle(support_bundle::Arguments),
 }
 
 /// A command failure: the message to print and the exit code.
 #[derive(Debug)]
 pub struct Failure {
     exit: Exit,
+    /// The exit code of the process. It differs from `exit` for a result that only one command has.
+    code: u8,
     message: String,
 }
 
 impl Failure {
     /// Creates a failure with an exit code and a message.
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, message: message.into() }
+        Self { exit, code: exit as u8, message: message.into() }
+    }
+
+    /// Creates a failure with a command's own exit code. [`Exit`] can't gain variants, because programs match on it.
+    fn with_code(code: u8, message: impl Into<String>) -> Self {
+        Self { exit: Exit::Failed, code, message: message.into() }
     }
 
     /// Returns the exit code.
@@ -182,7 +207,7 @@ pub fn required_org(org: Option<&str>) -> Result<&str, Failure> {
 
 /// Returns the formation that a subcommand requires.
 fn required_formation(formation: Option<&str>) -> Result<&str, Failure> {
-    let missing = || Failure::new(Exit::Usage, "specify a formation: --formation APP");
+    let missing = || Failure::new(Exit::Usage, "specify a formation: --formation FORMATION");
     formation.ok_or_else(missing)
 }
 
@@ -212,7 +237,7 @@ pub fn parse_and_run<A: Parser>(
 fn report(failure: &Failure) -> ExitCode {
     // A failure to write to stderr can't be reported anywhere.
     drop(writeln!(std::io::stderr(), "peat-gateway: {}", failure.message));
-    failure.exit.into()
+    failure.code.into()
 }
 
 /// Runs a client command.
@@ -221,6 +246,8 @@ fn report(failure: &Failure) -> ExitCode {
 /// The command failed.
 pub fn run(command: Command) -> Result<(), Failure> {
     match command {
+        Command::Context(arguments) => contexts::run(arguments),
+        Command::SupportBundle(arguments) => on_this_thread(support_bundle::run(arguments))?,
         Command::Login(arguments) => on_this_thread(login::run(arguments))?,
         Command::Logout(arguments) => on_this_thread(login::logout(arguments))?,
         Command::Idp(arguments) => on_this_thread(idp::run(*arguments))?,
@@ -239,6 +266,9 @@ pub fn run(command: Command) -> Result<(), Failure> {
         Command::ApiToken(arguments) => on_this_thread(access::api_token::run(arguments))?,
         Command::Session(arguments) => on_this_thread(access::session::run(arguments))?,
         Command::Approval(arguments) => on_this_thread(access::approval::run(arguments))?,
+        Command::Export(arguments) => on_this_thread(declarative::export(arguments))?,
+        Command::Diff(arguments) => on_this_thread(declarative::diff(arguments))?,
+        Command::Apply(arguments) => on_this_thread(declarative::apply(arguments))?,
         Command::Job(arguments) => on_this_thread(job::run(arguments))?,
         Command::Audit(arguments) => on_this_thread(audit::run(arguments))?,
         Command::Cluster(arguments) => on_this_thread(cluster::run(arguments))?,

@@ -1,6 +1,6 @@
 //! `org`: manages organizations and their quotas.
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use peat_gateway_api_types::{
     FormationUsage, NewOrganization, OrganizationPatch, OrganizationView, QuotaUse, QuotasPatch,
     Usage,
@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::confirm::Confirm;
 use super::fields::{columns, field};
+use super::history::{self, Limits};
 use super::output::Column;
 use super::overview::DryRun;
 use super::{Connection, Context, Failure, Format, amount, output};
@@ -38,17 +39,17 @@ enum Verb {
     List,
     /// Show an organization's quota usage
     Usage {
-        /// Organization ID
+        /// Organization ID or display name
         org: String,
     },
     /// Show an organization
     Get {
-        /// Organization ID
+        /// Organization ID or display name
         org: String,
     },
     /// Update an organization's name or quotas; omitted settings are left unchanged
     Update {
-        /// Organization ID
+        /// Organization ID or display name
         org: String,
         /// Display name
         #[arg(long)]
@@ -59,9 +60,36 @@ enum Verb {
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
     },
+    /// Show the size of the document history, and its retention
+    History {
+        /// Organization ID or display name
+        org: String,
+    },
+    /// Limit the document history, permanently deleting what exceeds a limit; an omitted limit is removed
+    #[command(group(ArgGroup::new("limit").args(["max_age", "max_bytes"]).required(true).multiple(true)))]
+    SetRetention {
+        /// Organization ID or display name
+        org: String,
+        #[command(flatten)]
+        limits: Limits,
+        /// Fail unless the current revision matches
+        #[arg(long, value_name = "REVISION")]
+        if_match: Option<u64>,
+        /// Don't ask before deleting history
+        #[arg(long, short)]
+        yes: bool,
+    },
+    /// Keep all document history from now on
+    RemoveRetention {
+        /// Organization ID or display name
+        org: String,
+        /// Fail unless the current revision matches
+        #[arg(long, value_name = "REVISION")]
+        if_match: Option<u64>,
+    },
     /// Delete an organization with its formations, sinks, documents and journal
     Delete {
-        /// Organization ID
+        /// Organization ID or display name
         org: String,
         /// Fail unless the current revision matches
         #[arg(long, value_name = "REVISION")]
@@ -110,7 +138,21 @@ const COLUMNS: &[Column] = columns! { OrganizationView:
 /// The gateway rejects a request or is unreachable.
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let context = arguments.connection.connect(&Process)?;
-    let request = match arguments.verb {
+    let mut verb = arguments.verb;
+    if let Verb::Usage { org }
+    | Verb::Get { org }
+    | Verb::History { org }
+    | Verb::SetRetention { org, .. }
+    | Verb::RemoveRetention { org, .. }
+    | Verb::Update { org, .. }
+    | Verb::History { org }
+    | Verb::SetRetention { org, .. }
+    | Verb::RemoveRetention { org, .. }
+    | Verb::Delete { org, .. } = &mut verb
+    {
+        *org = context.org(Some(org.clone())).await?;
+    }
+    let request = match verb {
         Verb::List => return context.list(requests::list_organizations(), COLUMNS).await,
         Verb::Create { org, display_name } => {
             let display_name = display_name.unwrap_or_else(|| org.clone());
@@ -125,6 +167,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Update { org, display_name, quotas, if_match } => {
             let patch = OrganizationPatch { display_name, quotas: quotas.patch() };
             requests::update_organization(org, &patch).if_match(if_match)
+        }
+        Verb::History { org } => return history::show(&context, &org).await,
+        Verb::SetRetention { org, limits, if_match, yes } => {
+            return history::set_retention(&context, &org, limits.required()?, if_match, yes).await;
+        }
+        Verb::RemoveRetention { org, if_match } => {
+            let request = requests::delete_history_retention(org).if_match(if_match);
+            return context.execute(request).await;
         }
         Verb::Delete { org, if_match, dry_run, confirm } => {
             let request = requests::delete_organization(org).if_match(if_match);

@@ -7,6 +7,7 @@
 //!                             └─► config check, completions
 //! ```
 
+mod man_pages;
 #[cfg(test)]
 mod tests;
 
@@ -15,10 +16,10 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
-use peat_gateway_cli::output;
 use peat_gateway_cli::runtime::{
     TASK_SHUTDOWN_TIMEOUT, consensus_runtime, node_threads, on_all_cores, on_threads,
 };
+use peat_gateway_cli::{examples, output};
 use peat_gateway_cluster::StartError;
 use peat_gateway_config::{Config, Flags, Problems, Process, telemetry};
 use peat_gateway_leader::LeaderWork;
@@ -31,7 +32,7 @@ use crate::serve::{self, ServeError};
 
 /// Control plane for Peat meshes. With no subcommand, runs `serve` with settings from the environment.
 #[derive(Parser, Debug)]
-#[command(name = "peat-gateway", version, propagate_version = true)]
+#[command(name = "peat-gateway", version, propagate_version = true, mut_subcommands = examples::add)]
 pub struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -41,13 +42,13 @@ pub struct Cli {
 enum Command {
     /// Run a gateway node; defaults to a single-node cluster in ./data
     Serve(Box<Flags>),
-    /// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal (source builds only)
+    /// Run three nodes, a mesh node that writes documents, and a file sink, in this terminal (not in the container image)
     Dev(tool::Arguments),
     /// Run a mesh node that writes documents into a formation
     MeshNode(peat_gateway_mesh_node::Arguments),
     #[command(flatten)]
     Client(peat_gateway_cli::Command),
-    /// Benchmark this gateway, and compare it with etcd if installed (source builds only)
+    /// Benchmark this gateway, and compare it with etcd if installed (not in the container image)
     Bench(tool::Arguments),
     /// Run a node that appends to the journal on behalf of `bench`
     #[command(hide = true)]
@@ -63,6 +64,12 @@ enum Command {
     Completions {
         /// Shell to generate the script for
         shell: Shell,
+    },
+    /// Write a man page for every command into a directory
+    ManPages {
+        /// Directory for the pages, such as ~/.local/share/man/man1; created if it doesn't exist
+        #[arg(value_name = "DIR", value_parser = peat_gateway_config::path_argument())]
+        directory: PathBuf,
     },
 }
 
@@ -113,11 +120,21 @@ fn run(cli: Cli) -> Result<(), Failure> {
             serve::check(&config).map_err(invalid_config)?;
             Ok(output::write("the configuration is valid\n")?)
         }
-        Some(Command::Completions { shell }) => {
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Cli::command(), "peat-gateway", &mut script);
-            Ok(output::write(&String::from_utf8_lossy(&script))?)
-        }
+        Some(Command::ManPages { directory }) => man_pages::write(Cli::command(), &directory),
+        Some(Command::Completions { shell }) => Ok(output::write(&completion_script(shell))?),
+    }
+}
+
+fn completion_script(shell: Shell) -> String {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "peat-gateway", &mut script);
+    let script = String::from_utf8_lossy(&script).into_owned();
+    match shell {
+        // clap_complete 4.6 encodes the hyphen in the binary's name in two ways, so no subcommand's case would match.
+        Shell::Bash => script.replace("peat__subcmd__gateway", "peat__gateway"),
+        // With `*::`, zsh stops completing options after the first argument of a command that takes a list.
+        Shell::Zsh => script.replace("'*::", "'*:"),
+        _ => script,
     }
 }
 

@@ -2,8 +2,9 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 
 const NOT_FOR_PAGES = {
-  probes: /^\/(health|livez|readyz|metrics)$/,
+  probes: /^\/(livez|readyz|metrics)$/,
   'done by /enrollments/decisions': /\/deny$/,
+  'the command line': /^\/cluster\/diagnostics$|\/gateway$/,
   'consumers of events': /^\/schemas\/\{name\}$/,
   devices: /\/(enroll|renew|token|device-code)(\/|$)/,
   'redirects of a sign-in': /^\/session\/.+\{provider\}/,

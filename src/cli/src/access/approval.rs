@@ -7,9 +7,10 @@ use peat_gateway_config::Process;
 
 use super::Arguments;
 use crate::fields::columns;
+use crate::history::Limits;
 use crate::input::{invalid, one_of};
 use crate::output::Column;
-use crate::{Failure, required_formation, required_org};
+use crate::{Failure, required_formation};
 
 #[derive(Subcommand, Debug)]
 pub enum Verb {
@@ -30,6 +31,8 @@ pub enum Verb {
         /// Device to eject
         #[arg(long, required_if_eq("act", "eject-node"))]
         node: Option<String>,
+        #[command(flatten)]
+        limits: Limits,
         /// Reason, shown to the approver and recorded in the audit log
         #[arg(long)]
         reason: String,
@@ -54,6 +57,7 @@ pub enum Action {
     ExportCredentials,
     EjectNode,
     LiftRule,
+    LimitHistory,
 }
 
 impl Action {
@@ -62,7 +66,11 @@ impl Action {
         self,
         formation: Option<&str>,
         node: Option<String>,
+        limits: &Limits,
     ) -> Result<ApprovalAct, Failure> {
+        if limits.body().is_some() && !matches!(self, Self::LimitHistory) {
+            return Err(invalid("--max-age and --max-bytes apply only to limit-history"));
+        }
         let app_id = || required_formation(formation).map(str::to_owned);
         match (self, node) {
             (Self::DeleteOrganization, None) => Ok(ApprovalAct::DeleteOrganization),
@@ -73,6 +81,9 @@ impl Action {
                 Ok(ApprovalAct::EjectNode { app_id: app_id()?, node_id })
             }
             (Self::LiftRule, None) => Ok(ApprovalAct::LiftRule),
+            (Self::LimitHistory, None) => {
+                Ok(ApprovalAct::LimitHistory { retention: limits.required()? })
+            }
             _ => Err(invalid("--node applies only to eject-node")),
         }
     }
@@ -93,7 +104,7 @@ pub(crate) async fn run(
     Arguments { connection, org, verb }: Arguments<Verb>,
 ) -> Result<(), Failure> {
     let context = connection.connect(&Process)?;
-    let org = required_org(org.as_deref())?;
+    let org = &*context.org(org).await?;
     match verb {
         Verb::Rule { state } => {
             let request = match state {
@@ -102,9 +113,11 @@ pub(crate) async fn run(
             };
             context.show(request, RULE_COLUMNS).await
         }
-        Verb::Request { act, formation, node, reason } => {
-            let body =
-                ActApprovalBody { act: act.with_target(formation.as_deref(), node)?, reason };
+        Verb::Request { act, formation, node, limits, reason } => {
+            let body = ActApprovalBody {
+                act: act.with_target(formation.as_deref(), node, &limits)?,
+                reason,
+            };
             context.show(requests::request_approval(org, &body), COLUMNS).await
         }
         Verb::List => context.list(requests::list_approvals(org), COLUMNS).await,
