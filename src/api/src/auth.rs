@@ -20,6 +20,7 @@ use super::{Api, cookie};
 const LOCAL: &[&str] = &[
     "/cluster",
     "/cluster/backups",
+    "/cluster/health",
     "/cluster/vitals",
     "/completeness",
     "/flow",

@@ -1,7 +1,8 @@
 //! Routes for listing, issuing and revoking device certificates.
 
 use axum::extract::State;
-use peat_gateway_api_types::query::{ExpiringQuery, PageQuery};
+use axum::http::Uri;
+use peat_gateway_api_types::query::{ExpiringQuery, ListQuery, PageQuery};
 use peat_gateway_api_types::{
     CertificateBody, CertificateView, RegistrationBody, RevocationBody, RevocationView, RevokedView,
 };
@@ -15,6 +16,7 @@ use super::Api;
 use super::paging::{Paging, cursor_after};
 use super::request::{Body, Ids, OptionalBody, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
+use super::selection::{ROWS_MAX, Selection};
 use crate::convert::certificates::{certificate_bytes, mesh_permissions, public_key};
 
 /// The characters that are percent-encoded in a path segment: all but the unreserved ones. (RFC 3986 §2.3)
@@ -177,16 +179,25 @@ async fn revoke_certificate(
     get,
     path = "/orgs/{org_id}/formations/{app_id}/revocations",
     tag = "certificates",
-    params(PageQuery),
+    params(PageQuery, ListQuery),
     responses((status = 200, body = [RevocationView]))
 )]
 async fn list_revocations(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    request: ReadRequest<PageQuery>,
+    uri: Uri,
+    request: ReadRequest<(PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<RevocationView>> {
-    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let (page, list) = request.parameters;
+    let Paging { limit, cursor } = page.try_into()?;
     let service = &api.service;
+    if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
+        let all = service
+            .certificates
+            .list_revocations(&request.call, &org, &app, None, ROWS_MAX)
+            .await?;
+        return selection.respond(&uri, all, RevocationView::from).await;
+    }
     let reply = service
         .certificates
         .list_revocations(&request.call, &org, &app, cursor.as_deref(), limit)

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use futures_util::{StreamExt, stream};
-use peat_gateway_api_types::query::{EnrollmentStateQuery, PageQuery, ScopeQuery};
+use peat_gateway_api_types::query::{EnrollmentStateQuery, ListQuery, PageQuery, ScopeQuery};
 use peat_gateway_api_types::{
     ApprovalOrDenial, DecisionResult, DecisionsBody, DeviceDecision, EnrollmentRequestView,
     InboxCounts, InboxEntry,
@@ -19,6 +19,7 @@ use super::paging::Paging;
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use super::scope::{paged, parse_scope};
+use super::selection::{ROWS_MAX, Selection};
 use super::{Api, problem};
 use crate::convert::enrollment::approval;
 
@@ -41,16 +42,21 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     get,
     path = "/enrollments",
     tag = "enrollment",
-    params(ScopeQuery, EnrollmentStateQuery, PageQuery),
+    params(ScopeQuery, EnrollmentStateQuery, PageQuery, ListQuery),
     responses((status = 200, body = [InboxEntry]))
 )]
 async fn list_all_enrollments(
     State(api): State<Api>,
     uri: Uri,
-    request: ReadRequest<(ScopeQuery, EnrollmentStateQuery, PageQuery)>,
+    request: ReadRequest<(ScopeQuery, EnrollmentStateQuery, PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<InboxEntry>> {
-    let (scope, EnrollmentStateQuery { state }, page) = request.parameters;
+    let (scope, EnrollmentStateQuery { state }, page, list) = request.parameters;
     let page = Paging::try_from(page)?;
+    if let Some(selection) = Selection::parse(list, page.cursor.as_deref(), page.limit)? {
+        let (scope, start) = (parse_scope(scope), PageCursor::read(None));
+        let all = api.service.inbox.list(&request.call, scope, state, start, ROWS_MAX).await?;
+        return selection.respond(&uri, all, InboxEntry::from).await;
+    }
     let reply = api
         .service
         .inbox

@@ -167,9 +167,12 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
                 parameters.push(parameter("header", "If-Match", text, tag));
             }
         }
+    }
+    if !public {
         operation.insert("security".to_owned(), json!([{ "bearer": [] }]));
     }
     let is_paged = parameters.iter().any(|parameter| parameter["name"] == "limit");
+    let is_counted = parameters.iter().any(|parameter| parameter["name"] == "total");
     if !parameters.is_empty() {
         operation.insert("parameters".to_owned(), parameters.into());
     }
@@ -178,7 +181,7 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
             if response["description"].as_str().unwrap_or_default().is_empty() {
                 response["description"] = meaning(status).into();
             }
-            response["headers"] = headers(status, is_paged);
+            response["headers"] = headers(status, is_paged, is_counted);
         }
         if reads
             && responses
@@ -193,7 +196,7 @@ fn complete(path: &str, method: &str, operation: &mut Map<String, Value>) {
             "default".to_owned(),
             json!({
                 "description": "Error",
-                "headers": headers("default", false),
+                "headers": headers("default", false, false),
                 "content": { problem::CONTENT_TYPE: content },
             }),
         );
@@ -221,13 +224,14 @@ fn parameter(location: &str, name: &str, text: &str, schema: Value) -> Value {
 }
 
 /// Describes the headers of a response with this status.
-fn headers(status: &str, is_paged: bool) -> Value {
+fn headers(status: &str, is_paged: bool, is_counted: bool) -> Value {
     let has_object = matches!(status, "200" | "201");
     let all = [
         ("x-request-id", true, "string", "Identifies the request in logs and the audit log"),
         ("x-peat-index", true, "integer", "The log index that the response reflects"),
         ("ETag", has_object, "string", "The revision, or a weak tag of the content"),
         ("Link", is_paged, "string", "The next page, if there is one"),
+        ("x-peat-total", is_counted, "integer", "The number of items on all pages, if requested"),
         ("Location", status == "201", "string", "The path of the created resource"),
         ("Retry-After", status == "default", "integer", "Seconds to wait before retrying"),
     ];

@@ -1,7 +1,8 @@
 //! Routes for creating, reading, updating and deleting organizations.
 
 use axum::extract::State;
-use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
+use axum::http::Uri;
+use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
 use peat_gateway_api_types::{
     DeletionPreview, NewOrganization, OrganizationPatch, OrganizationView,
 };
@@ -15,6 +16,7 @@ use super::deletion::{Deletion, delete};
 use super::paging::{Paging, cursor_after};
 use super::request::{Body, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
+use super::selection::{ROWS_MAX, Selection};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(list_organizations, create_organization)).routes(routes!(
@@ -34,14 +36,20 @@ fn respond(reply: peat_gateway_control::Reply<Organization>) -> ApiResponse<Orga
     get,
     path = "/orgs",
     tag = "organizations",
-    params(PageQuery),
+    params(PageQuery, ListQuery),
     responses((status = 200, body = [OrganizationView]))
 )]
 async fn list_organizations(
     State(api): State<Api>,
-    request: ReadRequest<PageQuery>,
+    uri: Uri,
+    request: ReadRequest<(PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<OrganizationView>> {
-    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let (page, list) = request.parameters;
+    let Paging { limit, cursor } = page.try_into()?;
+    if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
+        let all = api.service.organizations.list(&request.call, None, ROWS_MAX).await?;
+        return selection.respond(&uri, all, OrganizationView::from).await;
+    }
     let reply = api.service.organizations.list(&request.call, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next =

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use axum::http::Uri;
-use peat_gateway_api_types::query::{DevicesQuery, PageQuery, PeersQuery, ScopeQuery};
+use peat_gateway_api_types::query::{DevicesQuery, ListQuery, PageQuery, PeersQuery, ScopeQuery};
 use peat_gateway_api_types::{DeviceView, PeerView};
 use peat_gateway_control::presence::{Device, DeviceFilter};
 use peat_gateway_control::scope::PageCursor;
@@ -15,6 +15,7 @@ use super::paging::{Paging, decode_cursor, page_limit};
 use super::request::{Ids, ReadRequest};
 use super::response::HandlerResult;
 use super::scope::{paged, parse_scope};
+use super::selection::{ROWS_MAX, Selection};
 use crate::convert::presence::{device_view, peer_view};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -26,20 +27,26 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     get,
     path = "/orgs/{org_id}/formations/{app_id}/peers",
     tag = "formations",
-    params(PeersQuery),
+    params(PeersQuery, ListQuery),
     responses((status = 200, body = [PeerView]))
 )]
 async fn list_peers(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     uri: Uri,
-    request: ReadRequest<PeersQuery>,
+    request: ReadRequest<(PeersQuery, ListQuery)>,
 ) -> HandlerResult<Vec<PeerView>> {
-    let cursor = decode_cursor(request.parameters.cursor)?;
-    let limit = match request.parameters.limit {
+    let (page, list) = request.parameters;
+    let cursor = decode_cursor(page.cursor)?;
+    let limit = match page.limit {
         None => PEERS_PER_FORMATION_MAX,
         limit => page_limit(limit)?,
     };
+    if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
+        let presence = &api.service.presence;
+        let all = presence.list_peers(&request.call, (&org, &app), None, ROWS_MAX).await?;
+        return selection.respond(&uri, all, move |entry| peer_view(&app, entry)).await;
+    }
     let reply = api.service.presence.list_peers(&request.call, (&org, &app), cursor, limit).await?;
     let to_view = |entry| peer_view(&app, entry);
     Ok(paged(&uri, reply, |entry| entry.peer.peer_id.clone(), to_view))
@@ -50,18 +57,27 @@ async fn list_peers(
     get,
     path = "/certificates",
     tag = "certificates",
-    params(ScopeQuery, DevicesQuery, PageQuery),
+    params(ScopeQuery, DevicesQuery, PageQuery, ListQuery),
     responses((status = 200, body = [DeviceView]))
 )]
 async fn list_all_certificates(
     State(api): State<Api>,
     uri: Uri,
-    request: ReadRequest<(ScopeQuery, DevicesQuery, PageQuery)>,
+    request: ReadRequest<(ScopeQuery, DevicesQuery, PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<DeviceView>> {
-    let (scope, DevicesQuery { name, expiring_within_ms }, page) = request.parameters;
+    let (scope, DevicesQuery { name, expiring_within_ms }, page, list) = request.parameters;
     let page = Paging::try_from(page)?;
     let filter =
         DeviceFilter { name: name.unwrap_or_default().trim_start().to_owned(), expiring_within_ms };
+    if let Some(selection) = Selection::parse(list, page.cursor.as_deref(), page.limit)? {
+        let (scope, start) = (parse_scope(scope), PageCursor::read(None));
+        let all = api
+            .service
+            .presence
+            .list_devices(&request.call, scope, filter, start, ROWS_MAX)
+            .await?;
+        return selection.respond(&uri, all, device_view).await;
+    }
     let reply = api
         .service
         .presence

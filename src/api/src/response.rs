@@ -90,6 +90,12 @@ impl<T> ApiResponse<T> {
         self
     }
 
+    /// Adds the number of items on all pages.
+    pub(super) fn with_total(mut self, total: usize) -> Self {
+        self.headers.insert("x-peat-total", total.into());
+        self
+    }
+
     fn header(&mut self, name: header::HeaderName, value: &str) {
         // IDs are plain ASCII and cursors are base64. An invalid value is omitted rather than sent malformed.
         if let Ok(value) = HeaderValue::from_str(value) {

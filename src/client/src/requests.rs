@@ -96,6 +96,8 @@ operations! {
     get_cluster(): GET "/cluster" => ClusterView;
     list_backups(): GET "/cluster/backups" => Vec<MemberBackups>;
     back_up_now(): POST "/cluster/backups" => Vec<MemberBackups>;
+    list_diagnostics(): GET "/cluster/diagnostics" => Vec<MemberDiagnostics>;
+    list_member_health(): GET "/cluster/health" => Vec<MemberHealth>;
     init_cluster(): POST "/cluster/init" => ();
     join_cluster(): POST "/cluster/join" body JoinRequest => ();
     get_keys(): GET "/cluster/keys" => KeysView;
@@ -137,6 +139,7 @@ operations! {
     update_formation(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}" body FormationPatch => FormationView;
     list_affected_devices(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/affected-devices" => Vec<AffectedDevice>;
     get_mesh_credentials(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/credentials" => CredentialsView;
+    get_gateway_identity(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/gateway" => GatewayIdentity;
     list_peers(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}/peers" => Vec<PeerView>;
     resume_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/resume" => FormationView;
     suspend_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/suspend" => FormationView;
@@ -159,10 +162,15 @@ operations! {
     delete_organization(org_id): DELETE "/orgs/{org_id}" => Option<DeletionPreview>;
     get_organization(org_id): GET "/orgs/{org_id}" => OrganizationView;
     update_organization(org_id): PATCH "/orgs/{org_id}" body OrganizationPatch => OrganizationView;
+    get_history(org_id): GET "/orgs/{org_id}/history" => HistoryView;
+    delete_history_retention(org_id): DELETE "/orgs/{org_id}/history/retention" => ();
+    set_history_retention(org_id): PUT "/orgs/{org_id}/history/retention" body HistoryRetentionBody => HistoryView;
     get_usage(org_id): GET "/orgs/{org_id}/usage" => Usage;
 
     list_completeness(): GET "/completeness" => Vec<FormationCompleteness>;
     get_flow(): GET "/flow" => Vec<FlowSeries>;
+    get_flow_history(): GET "/flow/history" => FlowHistoryView;
+    list_all_formations(): GET "/formations" => Vec<FormationSummary>;
     search(): GET "/search" => Vec<SearchHit>;
     watch(): GET "/watch" => Stream;
 
@@ -172,12 +180,14 @@ operations! {
     get_provider_of_platform(idp_id): GET "/access/idps/{idp_id}" => ProviderView;
     update_provider_of_platform(idp_id): PATCH "/access/idps/{idp_id}" body ProviderBody => ProviderView;
     check_provider_of_platform(idp_id): POST "/access/idps/{idp_id}/check" => ProviderCheckView;
+    validate_provider_of_platform(): POST "/access/validate/idp" body ProviderBody => ();
     list_providers(org_id): GET "/orgs/{org_id}/idps" => Vec<ProviderView>;
     create_provider(org_id): POST "/orgs/{org_id}/idps" body ProviderBody => ProviderView;
     delete_provider(org_id, idp_id): DELETE "/orgs/{org_id}/idps/{idp_id}" => ();
     get_provider(org_id, idp_id): GET "/orgs/{org_id}/idps/{idp_id}" => ProviderView;
     update_provider(org_id, idp_id): PATCH "/orgs/{org_id}/idps/{idp_id}" body ProviderBody => ProviderView;
     check_provider(org_id, idp_id): POST "/orgs/{org_id}/idps/{idp_id}/check" => ProviderCheckView;
+    validate_provider(org_id): POST "/orgs/{org_id}/validate/idp" body ProviderBody => ();
     begin_sign_in_by_code(provider): POST "/session/device/{provider}" => DeviceCode;
     begin_terminal_sign_in(provider): POST "/session/login/{provider}" body TerminalBody => TerminalSignIn;
     list_sign_in_methods(): GET "/session/methods" => SignInMethods;
@@ -209,6 +219,7 @@ operations! {
     get_sink_status(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}/status" => SinkStatus;
     test_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/test" => AttemptView;
     verify_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/verify" body VerifySinkBody => JobView;
+    validate_sink(org_id): POST "/orgs/{org_id}/validate/sink" body SinkValidationBody => SinkValidationView;
     list_schemas(): GET "/schemas" => Vec<SchemaLink>;
     get_schema(name): GET "/schemas/{name}" => Value;
 

@@ -19,7 +19,7 @@ use super::store::Store;
 use super::{Call, Error, Page, Reply};
 
 /// Sampling interval.
-const STEP_MS: u64 = 5000;
+pub(super) const STEP_MS: u64 = 5000;
 /// Number of samples retained per organization, which covers 15 minutes.
 const SAMPLES_KEPT: usize = 180;
 
@@ -162,6 +162,7 @@ fn read_flows(reader: &dyn Reader) -> Result<Flows, Error> {
                 state: SinkState::of(&sink, &cursor),
                 name: sink.name,
                 acknowledged: cursor.acknowledged,
+                delivered: cursor.delivered,
                 behind: cursor.lag(flow.head),
                 dead_letters: cursor.letters.map_or(0, |count| count.letters),
                 warnings: warnings.map_or(0, |warnings| warnings.len() as u64),

@@ -1,13 +1,14 @@
-//! Prefix search by ID, name or key, limited to the resources that the caller may read.
+//! Search by part of a name, or by a prefix of an ID or key, limited to the resources that the caller may read.
 //!
-//! Devices, tokens and documents are found with key range scans, so the cost doesn't depend on their number,
-//! but matching is case-sensitive. Organizations, formations and sinks are few, so they are all read and
-//! compared case-insensitively.
+//! Names are compared case-insensitively, up to a limit for each kind. Beyond that limit, devices, tokens and
+//! documents are still found by a prefix of their ID, with key range scans whose cost doesn't depend on their number.
+
+use std::collections::BTreeMap;
 
 use peat_gateway_api_types::HitKind;
 pub use peat_gateway_api_types::SearchHit;
 use peat_gateway_state::codec::{after_prefix, take_text};
-use peat_gateway_state::ids::PublicKey;
+use peat_gateway_state::ids::{PublicKey, TokenId};
 use peat_gateway_state::keys::KeyRange;
 use peat_gateway_state::record::{EnrollmentRequest, Formation, OrganizationRow, Sink};
 use peat_gateway_state::{Reader, Space, keys, query};
@@ -22,6 +23,9 @@ use super::{Call, Error, Reply};
 const HITS_MAX: usize = 20;
 /// Maximum number of organizations whose names are compared. The rest are found only by ID, case-sensitively.
 const ORGANIZATIONS_COMPARED_MAX: usize = 10_000;
+/// Maximum number of devices, of documents and of tokens whose names are compared. The rest are found only by a
+/// prefix of their ID.
+const NAMES_COMPARED_MAX: usize = 100_000;
 /// Minimum number of hexadecimal digits for a query to be treated as a public key prefix.
 const KEY_DIGITS_MIN: usize = 8;
 /// The characters that are percent-encoded in a path segment.
@@ -38,7 +42,8 @@ impl ResourceSearch {
         Self { store }
     }
 
-    /// Returns up to 20 resources whose ID, name or key starts with `text`. An empty query matches nothing.
+    /// Returns up to 20 resources whose name contains `text`, or whose ID or key starts with it. An empty query
+    /// matches nothing.
     ///
     /// # Errors
     /// The state can't be read with the requested consistency.
@@ -50,8 +55,14 @@ impl ResourceSearch {
                 if text.is_empty() {
                     return Ok(Vec::new());
                 }
-                let mut search =
-                    Search { reader, caller, lowered: text.to_lowercase(), text, hits: Vec::new() };
+                let mut search = Search {
+                    reader,
+                    caller,
+                    lowered: text.to_lowercase(),
+                    text,
+                    hits: Vec::new(),
+                    compared: BTreeMap::new(),
+                };
                 for (id, name) in members {
                     search.offer(
                         HitKind::Member,
@@ -70,7 +81,7 @@ impl ResourceSearch {
                 {
                     search.formation(&formation)?;
                 }
-                Ok(search.hits)
+                Ok(search.hits.into_iter().map(|(_, hit)| hit).collect())
             })
             .await
     }
@@ -82,16 +93,33 @@ struct Search<'s> {
     text: String,
     lowered: String,
     /// The best hits so far, in order.
-    hits: Vec<SearchHit>,
+    hits: Vec<(Match, SearchHit)>,
+    /// The number of names compared so far.
+    compared: BTreeMap<HitKind, usize>,
+}
+
+/// How a name matches the query, best first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Match {
+    Exact,
+    Prefix,
+    Substring,
 }
 
 impl Search<'_> {
     /// Adds a resource to the results if one of its names matches and the caller may read it. The first name is
     /// the one displayed, and `rest` is appended to the owner's path.
     fn offer(&mut self, kind: HitKind, owner: Resource<'_>, names: &[&str], rest: &str) {
-        let lowered = names.iter().map(|name| name.to_lowercase());
-        let matches = lowered.filter(|name| name.starts_with(&self.lowered));
-        let Some(is_partial) = matches.map(|name| name != self.lowered).min() else { return };
+        let matches = names.iter().enumerate().filter_map(|(position, name)| {
+            // A short query would match inside most generated IDs and keys.
+            let is_name = position == 0 || kind == HitKind::Organization;
+            match name.to_lowercase().find(&self.lowered)? {
+                0 if name.to_lowercase() == self.lowered => Some(Match::Exact),
+                0 => Some(Match::Prefix),
+                _ => is_name.then_some(Match::Substring),
+            }
+        });
+        let Some(best) = matches.min() else { return };
         let operation = match kind {
             HitKind::Organization => Operation::ReadOrganization,
             HitKind::Formation => Operation::ReadFormation,
@@ -114,13 +142,14 @@ impl Search<'_> {
         };
         let name = names.first().copied().unwrap_or_default().to_owned();
         let hit = SearchHit {
-            is_partial,
+            is_partial: best != Match::Exact,
             kind,
             name,
             path,
             org_id: org.map(str::to_owned),
             app_id: app.map(str::to_owned),
         };
+        let hit = (best, hit);
         if let Err(index) = self.hits.binary_search(&hit) {
             self.hits.insert(index, hit);
             self.hits.truncate(HITS_MAX);
@@ -167,14 +196,20 @@ impl Search<'_> {
         let base = keys::formation(org_id, app_id);
         let below = |list: &str, id: &str| format!("/{list}/{}", utf8_percent_encode(id, ESCAPED));
         self.offer(HitKind::Formation, owner, &[app_id.as_str(), mesh_id], "");
-        for node in self.ids(Space::Certificate, &base)? {
+        let lowered = self.lowered.clone();
+        let matches = |id: &String| id.to_lowercase().contains(&lowered);
+        let nodes = self.ids(HitKind::Certificate, Space::Certificate, &base)?;
+        for node in nodes.into_iter().filter(matches) {
             self.offer(HitKind::Certificate, owner, &[&node], &below("certificates", &node));
         }
-        for document in self.ids(Space::Document, &base)? {
+        let documents = self.ids(HitKind::Document, Space::Document, &base)?;
+        for document in documents.into_iter().filter(matches) {
             self.offer(HitKind::Document, owner, &[&document], &below("documents", &document));
         }
-        for token in self.ids(Space::FormationToken, &base)? {
-            self.offer(HitKind::Token, owner, &[&token], "/tokens");
+        for id in self.ids(HitKind::Token, Space::FormationToken, &base)? {
+            let token = query::token(self.reader, org_id, &TokenId::from_trusted(&id))?;
+            let label = token.map(|token| token.label).filter(|label| !label.is_empty());
+            self.offer(HitKind::Token, owner, &[label.as_deref().unwrap_or(&id), &id], "/tokens");
         }
         for key in self.certified_keys(&base)? {
             if let Some(node) = query::node_of_key(self.reader, org_id, app_id, &key)? {
@@ -197,11 +232,22 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Returns the first IDs in a formation that start with the query as typed, in lowercase or in uppercase.
-    fn ids(&self, space: Space, base: &[u8]) -> Result<Vec<String>, Error> {
+    /// Returns all IDs in a formation. Once the kind's limit is reached, adds only the first ones that start with
+    /// the query as typed, in lowercase or in uppercase.
+    fn ids(&mut self, kind: HitKind, space: Space, base: &[u8]) -> Result<Vec<String>, Error> {
+        let mut ids = Vec::new();
+        let compared = self.compared.entry(kind).or_default();
+        let (start, end) = beginning(base, &[]);
+        self.reader.scan(space, &start, &end, false, &mut |key, _| {
+            ids.extend(key.strip_prefix(base).and_then(take_text).map(|(id, _)| id));
+            *compared += 1;
+            *compared < NAMES_COMPARED_MAX
+        })?;
+        if *compared < NAMES_COMPARED_MAX {
+            return Ok(ids);
+        }
         let mut spellings = vec![self.lowered.clone(), self.text.clone(), self.text.to_uppercase()];
         spellings.dedup();
-        let mut ids = Vec::new();
         for spelling in spellings {
             let keys = self.keys(space, base, spelling.as_bytes())?;
             ids.extend(keys.iter().filter_map(|key| take_text(key)).map(|(id, _)| id));

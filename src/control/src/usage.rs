@@ -1,15 +1,16 @@
 //! An organization's quota usage.
 
 pub use peat_gateway_api_types::Usage;
-use peat_gateway_api_types::{FormationUsage, QuotaUse};
+use peat_gateway_api_types::{FormationSummary, FormationUsage, QuotaUse, Status};
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_state::record::{Due, Formation, OrganizationQuotas, Peer};
+use peat_gateway_state::record::{Due, Formation, FormationStatus, OrganizationQuotas, Peer};
 use peat_gateway_state::{Reader, Space, keys, query};
 
 use super::access::{Operation, Resource, authorize};
 use super::presence::Links;
+use super::scope::Scope;
 use super::store::Store;
-use super::{Call, Error, Reply, org_id};
+use super::{Call, Error, Page, Reply, org_id};
 
 /// Reports how much of its quotas an organization uses.
 #[derive(Clone)]
@@ -20,6 +21,37 @@ pub struct Quotas {
 impl Quotas {
     pub(crate) fn new(store: Store) -> Self {
         Self { store }
+    }
+
+    /// Returns the status and size of the first `limit` formations in `scope` that the caller may read.
+    ///
+    /// # Errors
+    /// The caller isn't allowed to read any formation in `scope`, or the organization doesn't exist.
+    pub async fn formations(
+        &self,
+        call: &Call,
+        scope: Scope,
+        limit: usize,
+    ) -> Result<Reply<Page<FormationSummary>>, Error> {
+        scope.authorize(&call.caller, Operation::ReadFormation)?;
+        self.store
+            .read_blocking(call, move |reader, caller| {
+                let mut found = Vec::new();
+                for formation in scope.formations(reader, caller, Operation::ReadFormation)? {
+                    found.push(FormationSummary {
+                        org_id: formation.org_id.to_string(),
+                        app_id: formation.app_id.to_string(),
+                        status: match formation.status {
+                            FormationStatus::Active => Status::Active,
+                            FormationStatus::Suspended => Status::Suspended,
+                        },
+                        connected: connected(reader, &formation)?,
+                        documents: formation.documents.into(),
+                    });
+                }
+                Ok(Page::cut(found, limit))
+            })
+            .await
     }
 
     /// Returns an organization's usage of each quota.
@@ -69,11 +101,7 @@ fn quota(used: impl Into<u64>, allowed: impl Into<u64>) -> QuotaUse {
     QuotaUse { used: used.into(), allowed: allowed.into() }
 }
 
-fn of_formation(
-    reader: &dyn Reader,
-    formation: &Formation,
-    quotas: &OrganizationQuotas,
-) -> Result<FormationUsage, Error> {
+fn connected(reader: &dyn Reader, formation: &Formation) -> Result<u64, Error> {
     let Formation { org_id, app_id, .. } = formation;
     let links = Links::of(reader, formation)?;
     let mut connected = 0;
@@ -87,13 +115,21 @@ fn of_formation(
             true
         },
     )?;
+    Ok(connected)
+}
+
+fn of_formation(
+    reader: &dyn Reader,
+    formation: &Formation,
+    quotas: &OrganizationQuotas,
+) -> Result<FormationUsage, Error> {
     let EnrollmentCounts { certificates, waiting, tokens } =
         EnrollmentCounts::in_formation(reader, formation)?;
     Ok(FormationUsage {
-        app_id: app_id.to_string(),
+        app_id: formation.app_id.to_string(),
         certificates: quota(certificates, quotas.max_peers_per_formation),
         documents: quota(formation.documents, quotas.max_documents_per_formation),
-        connected,
+        connected: connected(reader, formation)?,
         waiting,
         tokens,
     })

@@ -7,7 +7,7 @@ use crate::support::deliveries::text;
 use crate::support::device::Device;
 
 /// Reads all pages of a list as the platform administrator.
-async fn pages(fixture: &Fixture, first: &str) -> Value {
+pub(super) async fn pages(fixture: &Fixture, first: &str) -> Value {
     let (mut rows, mut next) = (Vec::new(), Some(first.to_owned()));
     while let Some(path) = next {
         let response = fixture.any.get(&path).await.expect("a response");
@@ -100,6 +100,10 @@ pub(super) async fn certificates_are_listed_and_found(fixture: &Fixture) {
         ("orders", &["orders", "orders:77/81"]),
         ("acme%20l", &["Acme Ltd"]),
         ("depot", &["depot"]),
+        ("LTD", &["Acme Ltd"]),
+        ("ne-70", &["drone-70"]),
+        ("77/8", &["orders:77/81"]),
+        ("spar", &["spare"]),
         ("stray", &["stray"]),
         ("rival", &[]),
         ("node-", &[]),

@@ -1,6 +1,7 @@
 //! Aggregate views for the admin UI and scripts, on one cluster with two tenants that loses nodes at the end.
 
 mod devices;
+mod lists;
 mod live;
 mod nodes;
 mod objects;
@@ -41,13 +42,17 @@ fn tenants_watch_list_and_search_only_their_own_data_on_any_node_even_without_a_
         live::the_flow_has_a_history(&fixture).await;
         devices::the_inbox_spans_formations(&fixture).await;
         devices::certificates_are_listed_and_found(&fixture).await;
+        lists::listings_are_searched_filtered_sorted_and_counted(&fixture).await;
         devices::a_peer_shows_its_link_and_certificate(&fixture).await;
+        lists::any_node_reports_the_health_of_all_nodes(&fixture).await;
         objects::sinks_have_names_and_authors(&fixture).await;
         objects::usage_and_dry_runs_count(&fixture).await;
         objects::responses_have_etags_and_are_compressed(&fixture).await;
         objects::the_document_names_headers(&fixture).await;
         nodes::any_node_lists_and_triggers_the_backups_of_all_nodes(&fixture).await;
+        lists::every_node_records_the_flow(&fixture).await;
         nodes::the_last_node_still_responds(&mut fixture).await;
+        lists::the_history_of_the_flow_survives_a_restart(&mut fixture).await;
     }));
 }
 

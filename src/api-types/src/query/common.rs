@@ -49,6 +49,31 @@ pub struct PageQuery {
     pub cursor: Option<String>,
 }
 
+/// Search, filters and order for a listing. With any of them, the response has an `x-peat-total` header.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct ListQuery {
+    /// Only items whose names contain each of these words, ignoring case.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub q: Option<String>,
+    /// Only items that meet all of these `field:value` conditions, separated by commas.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub filter: Option<String>,
+    /// The field to sort by, with a leading `-` for descending order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sort: Option<String>,
+    /// Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total: Option<bool>,
+}
+
+impl ListQuery {
+    /// Returns whether the request searches, filters, sorts or counts.
+    pub fn is_given(&self) -> bool {
+        self.q.is_some() || self.filter.is_some() || self.sort.is_some() || self.total == Some(true)
+    }
+}
+
 /// Filters a listing by formation. Without a filter, it covers all formations that the caller can read.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]

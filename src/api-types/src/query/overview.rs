@@ -8,7 +8,7 @@ use utoipa::IntoParams;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct SearchQuery {
-    /// A prefix of an ID or a name, or at least 8 digits of a device's key.
+    /// Part of a name, a prefix of an ID, or at least 8 digits of a device's key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
 }
@@ -23,6 +23,21 @@ pub struct FlowQuery {
     /// Only data points at or after this Unix time in ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
+}
+
+/// Selects the history of the event flow.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct FlowHistoryQuery {
+    /// Only this organization. Default: all whose sinks the caller can read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub org_id: Option<String>,
+    /// Only the deliveries, lag and errors of the sink with this ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sink_id: Option<String>,
+    /// How far back the history goes, in ms. Default and maximum: 24 hours.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub range_ms: Option<u64>,
 }
 
 /// Selects the jobs to list.

@@ -28,7 +28,7 @@ pub enum HitKind {
 /// A resource that matches a search.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct SearchHit {
-    /// Whether only a prefix matched. Not serialized; it comes first so that exact matches sort first.
+    /// Whether only a part matched. Not serialized; it comes first so that exact matches sort first.
     #[serde(skip)]
     pub is_partial: bool,
     /// The kind of resource that was found.

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Status;
+
 /// A quota and how much of it is used.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct QuotaUse {
@@ -42,4 +44,19 @@ pub struct FormationUsage {
     pub waiting: u64,
     /// The number of enrollment tokens, including those that can no longer be used.
     pub tokens: u32,
+}
+
+/// A formation's status and size.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct FormationSummary {
+    /// The organization's ID.
+    pub org_id: String,
+    /// The formation's ID.
+    pub app_id: String,
+    /// Whether the gateway observes the formation.
+    pub status: Status,
+    /// The number of devices that are connected to the gateway.
+    pub connected: u64,
+    /// The number of documents.
+    pub documents: u64,
 }

@@ -1,7 +1,8 @@
 //! Routes for API tokens. A secret is returned only when the token is created or rotated.
 
 use axum::extract::State;
-use peat_gateway_api_types::query::{OwnerQuery, PageQuery};
+use axum::http::Uri;
+use peat_gateway_api_types::query::{ListQuery, OwnerQuery, PageQuery};
 use peat_gateway_api_types::{ApiTokenBody, ApiTokenRotation, ApiTokenView};
 use peat_gateway_control::Reply;
 use peat_gateway_control::access::api_tokens::{CreatedApiToken, NewApiToken};
@@ -14,6 +15,7 @@ use crate::convert::api_tokens::{api_token_view, api_token_with_secret};
 use crate::convert::grants::grant;
 use crate::request::{Body, Empty, Ids, OptionalBody, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
+use crate::selection::Selection;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -33,15 +35,20 @@ fn with_secret(reply: Reply<CreatedApiToken>) -> ApiResponse<ApiTokenView> {
     get,
     path = "/access/tokens",
     tag = "access",
-    params(OwnerQuery, PageQuery),
+    params(OwnerQuery, PageQuery, ListQuery),
     responses((status = 200, body = [ApiTokenView]))
 )]
 async fn list_api_tokens(
     State(api): State<Api>,
-    request: ReadRequest<(OwnerQuery, PageQuery)>,
+    uri: Uri,
+    request: ReadRequest<(OwnerQuery, PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<ApiTokenView>> {
-    let (owner, page) = request.parameters;
+    let (owner, page, list) = request.parameters;
     let listing = listing::parse(owner, page)?;
+    if let Some(selection) = Selection::parse(list, listing.after.as_deref(), listing.limit)? {
+        let all = api.service.api_tokens.list(&request.call, &listing::all(listing)).await?;
+        return selection.respond(&uri, all, api_token_view).await;
+    }
     let reply = api.service.api_tokens.list(&request.call, &listing).await?;
     Ok(listing::page("/access/tokens", &listing, reply, |token| token.id.clone(), api_token_view))
 }

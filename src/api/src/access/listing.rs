@@ -7,11 +7,17 @@ use peat_gateway_state::ids::ScopedId;
 
 use crate::paging::{Paging, cursor_after};
 use crate::response::ApiResponse;
+use crate::selection::ROWS_MAX;
 
 /// Validates the query parameters of a listing.
 pub(super) fn parse(owner: OwnerQuery, page: PageQuery) -> Result<Listing, Error> {
     let Paging { limit, cursor } = page.try_into()?;
     Ok(Listing { org_id: owner.org_id, after: cursor, limit })
+}
+
+/// Widens a listing to all of the records that a selection reads.
+pub(super) fn all(listing: Listing) -> Listing {
+    Listing { after: None, limit: ROWS_MAX, ..listing }
 }
 
 /// Builds the response for one page of the listing at `path`, with a link to the next page.

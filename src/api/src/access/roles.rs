@@ -2,7 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
-use peat_gateway_api_types::query::{OwnerQuery, PageQuery};
+use axum::http::Uri;
+use peat_gateway_api_types::query::{ListQuery, OwnerQuery, PageQuery};
 use peat_gateway_api_types::{
     AccessQuestion, AccessRoleView, AccessVerdict, BindingBody, BindingView, SubjectKind,
 };
@@ -17,6 +18,7 @@ use crate::convert::grants::{grant, invalid_id};
 use crate::convert::roles::{access_check, access_verdict, binding_view, role_view};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
+use crate::selection::Selection;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -42,15 +44,20 @@ async fn list_roles(_: ReadRequest<()>) -> Json<Vec<AccessRoleView>> {
     get,
     path = "/access/bindings",
     tag = "access",
-    params(OwnerQuery, PageQuery),
+    params(OwnerQuery, PageQuery, ListQuery),
     responses((status = 200, body = [BindingView]))
 )]
 async fn list_bindings(
     State(api): State<Api>,
-    request: ReadRequest<(OwnerQuery, PageQuery)>,
+    uri: Uri,
+    request: ReadRequest<(OwnerQuery, PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<BindingView>> {
-    let (owner, page) = request.parameters;
+    let (owner, page, list) = request.parameters;
     let listing = listing::parse(owner, page)?;
+    if let Some(selection) = Selection::parse(list, listing.after.as_deref(), listing.limit)? {
+        let all = api.service.roles.list(&request.call, &listing::all(listing)).await?;
+        return selection.respond(&uri, all, binding_view).await;
+    }
     let reply = api.service.roles.list(&request.call, &listing).await?;
     Ok(listing::page("/access/bindings", &listing, reply, RoleBinding::id, binding_view))
 }

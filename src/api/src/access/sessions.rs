@@ -2,8 +2,8 @@
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::HeaderMap;
-use peat_gateway_api_types::query::{MineQuery, OwnerQuery, PageQuery};
+use axum::http::{HeaderMap, Uri};
+use peat_gateway_api_types::query::{ListQuery, MineQuery, OwnerQuery, PageQuery};
 use peat_gateway_api_types::{OpenSessionView, SessionView, SignOutBody};
 use peat_gateway_cluster::Consistency;
 use peat_gateway_control::Reply;
@@ -17,6 +17,7 @@ use crate::convert::sessions::session_view;
 use crate::origin::Origin;
 use crate::request::{Empty, Ids, OptionalBody, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
+use crate::selection::Selection;
 use crate::{Api, cookie};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -99,15 +100,23 @@ async fn delete_session(
     get,
     path = "/access/sessions",
     tag = "access",
-    params(MineQuery, OwnerQuery, PageQuery),
+    params(MineQuery, OwnerQuery, PageQuery, ListQuery),
     responses((status = 200, body = [OpenSessionView]))
 )]
 async fn list_sessions(
     State(api): State<Api>,
-    request: ReadRequest<(MineQuery, OwnerQuery, PageQuery)>,
+    uri: Uri,
+    request: ReadRequest<(MineQuery, OwnerQuery, PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<OpenSessionView>> {
-    let (MineQuery { mine }, owner, page) = request.parameters;
+    let (MineQuery { mine }, owner, page, list) = request.parameters;
     let listing = listing::parse(owner, page)?;
+    if let Some(selection) = Selection::parse(list, listing.after.as_deref(), listing.limit)? {
+        let all = match mine {
+            Some(true) => api.service.sessions.list_own(&request.call).await?,
+            _ => api.service.sessions.list(&request.call, &listing::all(listing)).await?,
+        };
+        return selection.respond(&uri, all, OpenSessionView::from).await;
+    }
     let reply = match mine {
         Some(true) => api.service.sessions.list_own(&request.call).await?,
         _ => api.service.sessions.list(&request.call, &listing).await?,

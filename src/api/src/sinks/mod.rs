@@ -4,7 +4,8 @@ mod dead_letters;
 mod delivery;
 
 use axum::extract::State;
-use peat_gateway_api_types::query::{DryRunQuery, PageQuery};
+use axum::http::Uri;
+use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
 use peat_gateway_api_types::{CredentialNames, DeletionPreview, SinkBody, SinkPatch, SinkView};
 use peat_gateway_control::Reply;
 use peat_gateway_control::removal::Part;
@@ -18,6 +19,7 @@ use crate::deletion::{Deletion, delete};
 use crate::paging::{Paging, cursor_after};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
+use crate::selection::{ROWS_MAX, Selection};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -47,15 +49,21 @@ fn respond(reply: Reply<WrittenSink>) -> ApiResponse<SinkView> {
     get,
     path = "/orgs/{org_id}/sinks",
     tag = "sinks",
-    params(PageQuery),
+    params(PageQuery, ListQuery),
     responses((status = 200, body = [SinkView]))
 )]
 async fn list_sinks(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    request: ReadRequest<PageQuery>,
+    uri: Uri,
+    request: ReadRequest<(PageQuery, ListQuery)>,
 ) -> HandlerResult<Vec<SinkView>> {
-    let Paging { limit, cursor } = request.parameters.try_into()?;
+    let (page, list) = request.parameters;
+    let Paging { limit, cursor } = page.try_into()?;
+    if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
+        let all = api.service.sinks.list(&request.call, &org, None, ROWS_MAX).await?;
+        return selection.respond(&uri, all, sink_view).await;
+    }
     let reply = api.service.sinks.list(&request.call, &org, cursor.as_deref(), limit).await?;
     let page = &reply.value;
     let next = page.items.last().filter(|_| page.more).map(|last| {

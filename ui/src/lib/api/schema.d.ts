@@ -213,6 +213,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/access/validate/idp": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Validates an identity provider without saving or contacting it. An organization need not exist yet. */
+        post: operations["validate_provider_of_platform"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/certificates": {
         parameters: {
             query?: never;
@@ -410,6 +427,40 @@ export interface paths {
          * @description With the admin token, this does not require a quorum.
          */
         post: operations["back_up_now"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/cluster/diagnostics": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns each member's health, redacted configuration, metrics and recent problems. Does not require a quorum. */
+        get: operations["list_diagnostics"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/cluster/health": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns each member's readiness, alarms and problems. Does not require a quorum. */
+        get: operations["list_member_health"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -767,6 +818,40 @@ export interface paths {
         };
         /** Returns journal heads and sink cursors for the last 15 minutes, or since this node started. */
         get: operations["get_flow"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/flow/history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns throughput, lag and errors for up to 24 hours, as the responding node recorded them. */
+        get: operations["get_flow_history"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/formations": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Lists the status and size of all formations that the caller can read. */
+        get: operations["list_all_formations"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1393,7 +1478,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Lists a document's changes, newest first. A deleted document has none. */
+        /** Lists a document's retained changes, newest first. A deleted document has none. */
         get: operations["list_document_changes"];
         put?: never;
         post?: never;
@@ -1486,6 +1571,23 @@ export interface paths {
         put?: never;
         /** Reverses a denial, so that the device is pending again. Requires cluster version 7. */
         post: operations["reopen_enrollment"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/formations/{app_id}/gateway": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns the gateway's public identity in the formation's mesh. */
+        get: operations["get_gateway_identity"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -1609,6 +1711,44 @@ export interface paths {
         put?: never;
         post?: never;
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Returns the size of an organization's document history, and its retention setting. */
+        get: operations["get_history"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/history/retention": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Replaces the retention setting. The leader then permanently deletes the history beyond its limits. Under the
+         *     two-person rule, a stricter setting requires an approval of `limit_history` with the same limits.
+         */
+        put: operations["set_history_retention"];
+        post?: never;
+        /** Removes the retention setting, so that no further history is deleted. */
+        delete: operations["delete_history_retention"];
         options?: never;
         head?: never;
         patch?: never;
@@ -2148,6 +2288,43 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/orgs/{org_id}/validate/idp": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Validates an identity provider without saving or contacting it. An organization need not exist yet. */
+        post: operations["validate_provider"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/orgs/{org_id}/validate/sink": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Validates a sink without saving it or contacting its destination. The organization and the formations in the
+         *     filter need not exist yet.
+         */
+        post: operations["validate_sink"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/readyz": {
         parameters: {
             query?: never;
@@ -2558,6 +2735,10 @@ export interface components {
         } | {
             /** @enum {string} */
             kind: "lift_rule";
+        } | {
+            /** @enum {string} */
+            kind: "limit_history";
+            retention: components["schemas"]["HistoryRetentionBody"];
         };
         /** @description An operator's approval of a pending device, with the tier and permissions to grant. */
         ApprovalBody: {
@@ -2621,6 +2802,8 @@ export interface components {
         AttemptView: {
             /** @description A description of the response or the error, without credentials. */
             answer: string;
+            /** @description The formation of the first event; null for an attempt from before cluster version 8. */
+            app_id?: string | null;
             /**
              * Format: int64
              * @description The total size of the sent events, in bytes.
@@ -2628,6 +2811,8 @@ export interface components {
             bytes: number;
             /** @description Whether the destination accepted the events. */
             delivered: boolean;
+            /** @description The document of the first event; null for an attempt from before cluster version 8. */
+            document_id?: string | null;
             /**
              * Format: int64
              * @description How long the attempt took, in ms.
@@ -2638,6 +2823,8 @@ export interface components {
              * @description Unix time in ms at which the attempt finished.
              */
             ended_at: number;
+            /** @description The ID of the first event; null for an attempt from before cluster version 8. */
+            event_id?: string | null;
             /**
              * Format: int64
              * @description The number of events sent.
@@ -3076,7 +3263,7 @@ export interface components {
             cluster_id?: string | null;
             /** @description Whether a membership change is in progress (joint consensus), so that two sets of voters must agree. */
             joint: boolean;
-            /** @description The leader's node ID; null if no leader is known. */
+            /** @description The leader's node ID; null if no leader is known, or if there is no quorum. */
             leader?: string | null;
             /**
              * Format: int64
@@ -3216,11 +3403,8 @@ export interface components {
              * @description Every event up to and including this sequence is acknowledged.
              */
             acknowledged: number;
-            /** @description Inclusive ranges of sequence numbers above `acknowledged` that are also acknowledged. */
-            ahead: [
-                number,
-                number
-            ][];
+            /** @description Inclusive ranges `[first, last]` of sequence numbers above `acknowledged` that are also acknowledged. */
+            ahead: number[][];
             /**
              * Format: int64
              * @description The number of dead letters: events that the sink rejected, and events that are blocked by them.
@@ -3246,10 +3430,7 @@ export interface components {
              *     dropped them or lacked their documents; null if there were none. The sink received the current documents
              *     instead.
              */
-            missed?: [
-                number,
-                number
-            ] | null;
+            missed?: number[] | null;
             /**
              * Format: int64
              * @description Unix time in ms at which the cursor was last written.
@@ -3422,6 +3603,24 @@ export interface components {
             /** @description The organization's ID. */
             org_id: string;
         };
+        /** @description What a node reports about itself for a support bundle. Contains no secrets. */
+        Diagnostics: {
+            /**
+             * @description The settings that the node started with, by their keys in the configuration file; null if unset. Secrets,
+             *     and the credentials and queries in URLs, are replaced with `[redacted]`.
+             */
+            configuration: {
+                [key: string]: string | null;
+            };
+            /** @description The node's readiness, alarms and current problems. */
+            health: components["schemas"]["HealthView"];
+            /** @description The node's metrics in the Prometheus text format; null if `metrics_problem` is set. */
+            metrics?: string | null;
+            /** @description Why the metrics are missing; null if they are present. */
+            metrics_problem?: string | null;
+            /** @description The last 200 warnings and errors that the node has logged since it started, oldest first. */
+            recent_problems: string[];
+        };
         /**
          * @description How a destination's copy of a document differs from the gateway's.
          * @enum {string}
@@ -3515,7 +3714,7 @@ export interface components {
             bytes: number;
             /**
              * Format: int64
-             * @description The number of changes in the document's whole history.
+             * @description The number of changes in the document's whole history, including those that are no longer retained.
              */
             changes: number;
             /** @description The document's content as JSON; null for a deleted document. */
@@ -3537,6 +3736,12 @@ export interface components {
             fields_cut?: boolean | null;
             /** @description The Automerge heads of the returned content, hexadecimal. */
             heads: string[];
+            /**
+             * Format: int64
+             * @description The number of the oldest change that can still be read. Absent unless the organization's history retention has
+             *     removed earlier changes.
+             */
+            history_from?: number | null;
             /**
              * Format: int64
              * @description Unix time in ms of the document's newest event.
@@ -3620,6 +3825,7 @@ export interface components {
              *     request is pending, and if the formation's `shares_secret` is false.
              */
             formation_secret?: string | null;
+            gateway?: components["schemas"]["MeshGateway"] | null;
             /** @description The ID of the mesh that the device was admitted to; null while the request is pending. */
             mesh_id?: string | null;
             /**
@@ -3858,6 +4064,54 @@ export interface components {
                 [key: string]: components["schemas"]["SinkFlow"];
             };
         };
+        /** @description Throughput, lag and errors over time, as the responding node recorded them. */
+        FlowHistoryView: {
+            /** @description The intervals, oldest first. Those in which the node was down or had no quorum are omitted. */
+            intervals: components["schemas"]["FlowInterval"][];
+            /**
+             * Format: int64
+             * @description The length of each interval in ms: 5 s for a range of up to 15 minutes, and otherwise 5 minutes.
+             */
+            step_ms: number;
+        };
+        /** @description The event flow during one interval, over all selected organizations and sinks. */
+        FlowInterval: {
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the interval began.
+             */
+            at: number;
+            /**
+             * Format: int64
+             * @description The number of events that were added to the journals.
+             */
+            changes: number;
+            /**
+             * Format: int64
+             * @description The sum of each sink's highest number of dead letters.
+             */
+            dead_letters: number;
+            /**
+             * Format: int64
+             * @description The number of events that destinations accepted.
+             */
+            delivered: number;
+            /**
+             * Format: int64
+             * @description The number of sinks that were at some point neither running nor paused.
+             */
+            failing_sinks: number;
+            /**
+             * Format: int64
+             * @description The highest lag of any sink, in events.
+             */
+            lag: number;
+            /**
+             * Format: int64
+             * @description How much of the interval the node recorded, in ms. Divide a count by this to get a rate.
+             */
+            observed_ms: number;
+        };
         /** @description A sample of an organization's event flow. */
         FlowPoint: components["schemas"]["Flow"] & {
             /**
@@ -3958,6 +4212,25 @@ export interface components {
             /** @description Replaces the list of mesh nodes that the gateway dials: `host:port` or `name@host:port`. */
             static_peers?: string[] | null;
         };
+        /** @description A formation's status and size. */
+        FormationSummary: {
+            /** @description The formation's ID. */
+            app_id: string;
+            /**
+             * Format: int64
+             * @description The number of devices that are connected to the gateway.
+             */
+            connected: number;
+            /**
+             * Format: int64
+             * @description The number of documents.
+             */
+            documents: number;
+            /** @description The organization's ID. */
+            org_id: string;
+            /** @description Whether the gateway observes the formation. */
+            status: components["schemas"]["Status"];
+        };
         /** @description A formation's quota usage, and its device and token counts. */
         FormationUsage: {
             /** @description The formation's ID. */
@@ -4017,8 +4290,8 @@ export interface components {
             mesh_id: string;
             /**
              * Format: int32
-             * @description The UDP port on which the leader listens for this mesh, fixed for the lifetime of the formation; null
-             *     if `PEAT_MESH_BIND` has port 0.
+             * @description The UDP port on which the leader listens for this mesh; null if unknown. It is fixed for the lifetime of
+             *     the formation, unless `PEAT_MESH_BIND` has port 0.
              */
             mesh_port?: number | null;
             /** @description The organization that owns the formation. */
@@ -4101,6 +4374,11 @@ export interface components {
          * @enum {string}
          */
         GapReason: "formation_unavailable" | "open_file_limit" | "port_not_exposed" | "journal_full" | "handshake_failed" | "device_rejected" | "device_not_pushing" | "malformed_frame" | "document_too_large" | "key_too_long" | "nesting_too_deep" | "document_rejected" | "document_quota";
+        /** @description The gateway's public identity in a formation's mesh. */
+        GatewayIdentity: {
+            /** @description The gateway's endpoint ID, for devices that enroll over the mesh: 64 hexadecimal digits. */
+            gateway_id: string;
+        };
         /** @description A role, and the scope in which the role applies. */
         GrantView: {
             /** @description The formation that the role is restricted to; null for the whole organization. */
@@ -4135,6 +4413,60 @@ export interface components {
         HeldGrantView: components["schemas"]["GrantView"] & {
             /** @description The binding that grants the role; null for a token's own role. */
             binding_id?: string | null;
+        };
+        /**
+         * @description Limits on the history of an organization's documents, of which at least one must be set. History beyond either
+         *     limit is deleted permanently. Each document keeps its current content and its newest 256 events.
+         */
+        HistoryRetentionBody: {
+            /**
+             * Format: int64
+             * @description The maximum age of a change in ms, counted from its arrival; at least 10 s. It should exceed the longest
+             *     time that a device is offline. If absent, age is unlimited.
+             */
+            max_age_ms?: number | null;
+            /**
+             * Format: int64
+             * @description The maximum size of all documents with their history, in bytes; at least 64 KiB. If absent, size is
+             *     unlimited.
+             */
+            max_bytes?: number | null;
+        };
+        /** @description How much storage an organization's documents and their history use on each node, before compression. */
+        HistoryUsageView: {
+            /**
+             * Format: int64
+             * @description The size of the documents, their history, checkpoints and indexes, which `max_bytes` limits.
+             */
+            bytes: number;
+            /**
+             * Format: int64
+             * @description The part of `bytes` that is the index of change hashes.
+             */
+            index_bytes: number;
+            /**
+             * Format: int64
+             * @description Unix time in ms of the measurement. The leader measures about every minute, and records only a result that
+             *     has changed.
+             */
+            measured_at: number;
+            /**
+             * Format: int64
+             * @description Unix time in ms at which the oldest retained change arrived; null if unknown.
+             */
+            oldest_at?: number | null;
+            /** @description Whether the data that is always kept exceeds `max_bytes`. Writes are still accepted. */
+            over_limit: boolean;
+        };
+        /** @description The size and the retention of an organization's document history. */
+        HistoryView: {
+            retention?: components["schemas"]["HistoryRetentionBody"] | null;
+            /**
+             * Format: int64
+             * @description The organization's revision, for `If-Match`.
+             */
+            revision: number;
+            usage?: components["schemas"]["HistoryUsageView"] | null;
         };
         /**
          * @description The kind of resource that a search found. Hits are listed in this order.
@@ -4318,6 +4650,14 @@ export interface components {
         MemberBackups: components["schemas"]["AskedMember"] & {
             backups?: components["schemas"]["BackupStatus"] | null;
         };
+        /** @description A member's diagnostics. */
+        MemberDiagnostics: components["schemas"]["AskedMember"] & {
+            diagnostics?: components["schemas"]["Diagnostics"] | null;
+        };
+        /** @description A member's health. */
+        MemberHealth: components["schemas"]["AskedMember"] & {
+            health?: components["schemas"]["HealthView"] | null;
+        };
         /** @description A member's vitals. */
         MemberVitals: components["schemas"]["AskedMember"] & {
             vitals?: components["schemas"]["Vitals"] | null;
@@ -4331,6 +4671,15 @@ export interface components {
             membership: number;
             /** @description The ID of the node that was added, promoted or removed; after a transfer, the leader's ID. */
             node_id: string;
+        };
+        /** @description The gateway as a peer in a formation's mesh. Not secret. */
+        MeshGateway: {
+            /** @description The app ID with which devices authenticate. */
+            device_app_id: string;
+            /** @description The gateway's endpoint ID: 64 hexadecimal digits. */
+            gateway_id: string;
+            /** @description The addresses at which devices reach the gateway, as `host:port`; empty if unknown. */
+            mesh_addresses: string[];
         };
         /** @description Publishes events to a NATS JetStream stream, on the subject `{org}.{prefix}.{app}.{document}`. */
         NatsSink: {
@@ -5457,6 +5806,12 @@ export interface components {
              * @description The number of dead letters: events that the sink rejected, and events queued after them.
              */
             dead_letters: number;
+            /**
+             * Format: int64
+             * @description The number of events that the destination has accepted, including redeliveries. Unlike `acknowledged`, it
+             *     excludes filtered, skipped and dead-lettered events. Null until the sink makes progress at cluster version 8.
+             */
+            delivered?: number | null;
             /** @description The kind of sink: the key of its `sink_type`, such as `Webhook`. */
             kind: string;
             /** @description The sink's display name; null if it has none. */
@@ -5574,6 +5929,17 @@ export interface components {
             Redis: components["schemas"]["RedisSink"];
         } | {
             Postgres: components["schemas"]["PostgresSink"];
+        };
+        /** @description A sink to validate. */
+        SinkValidationBody: {
+            /** @description Skips the destination's settings and the credentials, as an update does if it changes neither. */
+            keep_destination?: boolean;
+            sink: components["schemas"]["SinkBody"];
+        };
+        /** @description The result of validating a valid sink. */
+        SinkValidationView: {
+            /** @description The destination's settings as they would be stored: normalized, and without a password. */
+            sink_type: components["schemas"]["SinkType"];
         };
         /** @description A sink: a destination for an organization's events. Credentials are never returned. */
         SinkView: {
@@ -5767,6 +6133,12 @@ export interface components {
              * @description Unix time in ms at which the token expires; null if it never does.
              */
             expires_at?: number | null;
+            /**
+             * @description The join string: the secret, together with the formation and the gateway's identity and addresses. It is
+             *     all that `mesh-node --join` needs. Returned only with `token`, and omitted if the formation has no known
+             *     address or its key is unavailable.
+             */
+            join?: string | null;
             /** @description A label that helps operators recognize the token. */
             label: string;
             /**
@@ -5812,7 +6184,10 @@ export interface components {
         };
         /** @description An organization's two-person rule: whether dangerous actions require a second person's approval. */
         TwoPersonRule: {
-            /** @description Whether deleting the organization, exporting mesh credentials and ejecting a device require approval. */
+            /**
+             * @description Whether deleting the organization, exporting mesh credentials, ejecting a device and limiting document
+             *     history require approval.
+             */
             enabled: boolean;
         };
         /** @description A request to finish an upgrade, with the members that are not required to respond. */
@@ -5991,6 +6366,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -6018,6 +6401,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -6646,6 +7031,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -6673,6 +7066,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -6766,6 +7161,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -6793,6 +7196,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -6992,6 +7397,57 @@ export interface operations {
             };
         };
     };
+    validate_provider_of_platform: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ProviderBody"];
+            };
+        };
+        responses: {
+            /** @description Success; no content */
+            204: {
+                headers: {
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_all_certificates: {
         parameters: {
             query?: {
@@ -7007,6 +7463,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -7034,6 +7498,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -7873,6 +8339,126 @@ export interface operations {
                 content: {
                     "application/json": components["schemas"]["MemberBackups"][];
                 };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_diagnostics: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MemberDiagnostics"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_member_health: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["MemberHealth"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
             };
             /** @description Error */
             default: {
@@ -8864,6 +9450,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -8891,6 +9485,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -9086,6 +9682,152 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["FlowSeries"][];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_flow_history: {
+        parameters: {
+            query?: {
+                /** @description Only this organization. Default: all whose sinks the caller can read. */
+                org_id?: string;
+                /** @description Only the deliveries, lag and errors of the sink with this ID. */
+                sink_id?: string;
+                /** @description How far back the history goes, in ms. Default and maximum: 24 hours. */
+                range_ms?: number;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FlowHistoryView"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_all_formations: {
+        parameters: {
+            query?: {
+                /** @description Only formations of this organization. */
+                org_id?: string;
+                /** @description Only formations with this ID. */
+                app_id?: string;
+                /** @description The maximum number of items on a page: 1 to 1000. */
+                limit?: number;
+                /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
+                cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The next page, if there is one */
+                    Link?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FormationSummary"][];
                 };
             };
             /** @description Not modified: If-None-Match matches the current entity tag */
@@ -9540,6 +10282,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -9567,6 +10317,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -10872,6 +11624,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -10902,6 +11662,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -11874,6 +12636,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -11906,6 +12676,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -12413,6 +13185,71 @@ export interface operations {
             };
         };
     };
+    get_gateway_identity: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+                /** @description The formation ID */
+                app_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GatewayIdentity"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_peers: {
         parameters: {
             query?: {
@@ -12420,6 +13257,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -12452,6 +13297,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -12599,6 +13446,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -12631,6 +13486,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -12791,6 +13648,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -12823,6 +13688,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -12834,6 +13701,181 @@ export interface operations {
             /** @description Not modified: If-None-Match matches the current entity tag */
             304: {
                 headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_history: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+                /** @description stale reads this node's local state without contacting the leader */
+                consistency?: "linearizable" | "stale";
+                /** @description For stale reads: fail unless the response includes all writes older than this many ms */
+                max_staleness_ms?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Entity tags that the client has cached; returns 304 if one is still current */
+                "If-None-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["HistoryView"];
+                };
+            };
+            /** @description Not modified: If-None-Match matches the current entity tag */
+            304: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    set_history_retention: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["HistoryRetentionBody"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["HistoryView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    delete_history_retention: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+                /** @description Applies the request only if the current entity tag matches */
+                "If-Match"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Success; no content */
+            204: {
+                headers: {
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -13718,6 +14760,14 @@ export interface operations {
                 limit?: number;
                 /** @description The opaque position at which the page begins, from the previous page's `Link` header. */
                 cursor?: string;
+                /** @description Only items whose names contain each of these words, ignoring case. */
+                q?: string;
+                /** @description Only items that meet all of these `field:value` conditions, separated by commas. */
+                filter?: string;
+                /** @description The field to sort by, with a leading `-` for descending order. */
+                sort?: string;
+                /** @description Returns the number of items on all pages in the `x-peat-total` header. `q`, `filter` and `sort` imply it. */
+                total?: boolean;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;
                 /** @description stale reads this node's local state without contacting the leader */
@@ -13748,6 +14798,8 @@ export interface operations {
                     Link?: string;
                     /** @description The log index that the response reflects */
                     "x-peat-index"?: number;
+                    /** @description The number of items on all pages, if requested */
+                    "x-peat-total"?: number;
                     /** @description Identifies the request in logs and the audit log */
                     "x-request-id"?: string;
                     [name: string]: unknown;
@@ -15351,6 +16403,118 @@ export interface operations {
             };
         };
     };
+    validate_provider: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ProviderBody"];
+            };
+        };
+        responses: {
+            /** @description Success; no content */
+            204: {
+                headers: {
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    validate_sink: {
+        parameters: {
+            query?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                min_index?: number;
+            };
+            header?: {
+                /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
+                "x-peat-min-index"?: number;
+                /** @description Identifies retries of the same request: 1 to 255 printable ASCII characters */
+                "Idempotency-Key"?: string;
+                /** @description The reason to record in the audit log: percent-encoded UTF-8 */
+                "x-peat-reason"?: string;
+            };
+            path: {
+                /** @description The organization ID */
+                org_id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SinkValidationBody"];
+            };
+        };
+        responses: {
+            /** @description Success */
+            200: {
+                headers: {
+                    /** @description The revision, or a weak tag of the content */
+                    ETag?: string;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SinkValidationView"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    /** @description Seconds to wait before retrying */
+                    "Retry-After"?: number;
+                    /** @description The log index that the response reflects */
+                    "x-peat-index"?: number;
+                    /** @description Identifies the request in logs and the audit log */
+                    "x-request-id"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     readyz: {
         parameters: {
             query?: never;
@@ -15494,7 +16658,7 @@ export interface operations {
     search: {
         parameters: {
             query?: {
-                /** @description A prefix of an ID or a name, or at least 8 digits of a device's key. */
+                /** @description Part of a name, a prefix of an ID, or at least 8 digits of a device's key. */
                 q?: string;
                 /** @description Minimum log index that the response must reflect, from an earlier x-peat-index header */
                 min_index?: number;

@@ -1,0 +1,176 @@
+//! Search, filters, sorting and totals for listings.
+//!
+//! A listing without these parameters reads only one page, in key order. With any of them, its handler reads all
+//! rows and passes them to a [`Selection`]. Indexes would cost more rows in every write, and couldn't serve a
+//! substring search. Each row type declares what can be searched, filtered and sorted in [`rows`].
+
+mod rows;
+
+use std::collections::BTreeMap;
+
+use axum::http::Uri;
+use peat_gateway_api_types::query::ListQuery;
+use peat_gateway_control::{Error, Kind, Page, Reply};
+use serde::{Deserialize, Serialize};
+
+use super::paging::{cursor_after, next_page_url};
+use super::query::invalid_parameter;
+use super::response::{ApiResponse, HandlerResult};
+
+/// Maximum number of rows that a selection reads. A larger listing is rejected, because its total and order would
+/// be wrong.
+pub(super) const ROWS_MAX: usize = 100_000;
+
+/// A row of a listing.
+pub(super) trait Row: Send + Sized + 'static {
+    /// The fields that `sort` accepts. The first is the default.
+    const FIELDS: &'static [Field<Self>];
+
+    /// Returns an ID that is unique in the listing, and that orders rows with equal values.
+    fn id(&self) -> String;
+
+    /// Returns the texts that `q` searches.
+    fn texts(&self) -> Vec<&str>;
+}
+
+/// A field's name, the values that `filter` accepts for it (if any), and the function that reads it.
+pub(super) struct Field<R>(&'static str, &'static [&'static str], fn(&R) -> Key);
+
+/// A field's value, as it is compared.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(super) enum Key {
+    Number(u64),
+    /// In lowercase.
+    Text(String),
+}
+
+/// A row's value of the sort field, and its ID.
+type Position = (Key, String);
+
+/// The validated search, filters, order and page of a request.
+pub(super) struct Selection<R: Row> {
+    words: Vec<String>,
+    filters: Vec<(&'static Field<R>, Key)>,
+    sort: &'static Field<R>,
+    is_descending: bool,
+    after: Option<Position>,
+    limit: usize,
+}
+
+impl<R: Row> Selection<R> {
+    /// Validates the parameters. Returns `None` if the request has none of them.
+    pub(super) fn parse(
+        query: ListQuery,
+        cursor: Option<&str>,
+        limit: usize,
+    ) -> Result<Option<Self>, Error> {
+        query.is_given().then(|| Self::new(query, cursor, limit)).transpose()
+    }
+
+    /// Validates the parameters, and applies their defaults.
+    pub(super) fn new(query: ListQuery, cursor: Option<&str>, limit: usize) -> Result<Self, Error> {
+        let [q, filter, sort] =
+            [query.q, query.filter, query.sort].map(|text| text.unwrap_or_default().to_lowercase());
+        let is_descending = sort.trim().starts_with('-');
+        let name = sort.trim().trim_start_matches('-');
+        let sort = R::FIELDS.iter().find(|field| name.is_empty() || field.0 == name);
+        let sort = sort.ok_or_else(|| {
+            let names: Vec<_> = R::FIELDS.iter().map(|field| field.0).collect();
+            let problem = format!("must be one of {}, with an optional '-'", names.join(", "));
+            invalid_parameter("sort", &problem)
+        })?;
+        let conditions = filter.split(',').filter(|condition| !condition.trim().is_empty());
+        let after = cursor.map(|cursor| {
+            let parsed = serde_json::from_str::<(String, bool, Position)>(cursor).ok();
+            parsed
+                .filter(|(name, descending, _)| name == sort.0 && *descending == is_descending)
+                .map(|(_, _, position)| position)
+                .ok_or_else(|| invalid_parameter("cursor", "belongs to a different sort order"))
+        });
+        Ok(Self {
+            words: q.split_whitespace().map(str::to_owned).collect(),
+            filters: conditions.map(condition::<R>).collect::<Result<_, _>>()?,
+            sort,
+            is_descending,
+            after: after.transpose()?,
+            limit,
+        })
+    }
+
+    /// Builds the response from the first [`ROWS_MAX`] records of the listing.
+    pub(super) async fn respond<T: Send + 'static>(
+        self,
+        uri: &Uri,
+        all: Reply<Page<T>>,
+        to_view: impl Fn(T) -> R + Send + 'static,
+    ) -> HandlerResult<Vec<R>> {
+        let Reply { value: Page { items, more }, index } = all;
+        if more {
+            let detail = format!(
+                "failed to search, filter, sort or count this listing, because it has more than {ROWS_MAX} \
+                 rows; narrow it with its other parameters, or omit q, filter, sort and total"
+            );
+            return Err(Error::new(Kind::Invalid, "invalid_query", detail).into());
+        }
+        let select = move || self.select(items.into_iter().map(to_view));
+        let (value, total, cursor) =
+            tokio::task::spawn_blocking(select).await.map_err(Error::internal)?;
+        let next = cursor.map(|cursor| next_page_url(uri, "cursor", cursor_after(&cursor)));
+        let response = ApiResponse::of(Reply { value, index }, |rows| rows);
+        Ok(response.with_next_page(next).with_total(total))
+    }
+
+    /// Returns the page, the number of matches on all pages, and the cursor of the next page.
+    fn select(&self, rows: impl Iterator<Item = R>) -> (Vec<R>, usize, Option<String>) {
+        let (mut page, mut total, mut has_more) = (BTreeMap::new(), 0, false);
+        for row in rows.filter(|row| self.matches(row)) {
+            total += 1;
+            let position = ((self.sort.2)(&row), row.id());
+            let follows = |after: &Position| match self.is_descending {
+                true => position < *after,
+                false => position > *after,
+            };
+            if self.after.as_ref().is_none_or(follows) {
+                page.insert(position, row);
+            }
+            if page.len() > self.limit {
+                drop(if self.is_descending { page.pop_first() } else { page.pop_last() });
+                has_more = true;
+            }
+        }
+        let mut page: Vec<_> = page.into_iter().collect();
+        if self.is_descending {
+            page.reverse();
+        }
+        let cursor = page.last().filter(|_| has_more).map(|(position, _)| {
+            serde_json::json!([self.sort.0, self.is_descending, position]).to_string()
+        });
+        (page.into_iter().map(|(_, row)| row).collect(), total, cursor)
+    }
+
+    fn matches(&self, row: &R) -> bool {
+        let has_words = || {
+            let text = row.texts().join("\n").to_lowercase();
+            self.words.iter().all(|word| text.contains(word.as_str()))
+        };
+        self.filters.iter().all(|(field, wanted)| (field.2)(row) == *wanted)
+            && (self.words.is_empty() || has_words())
+    }
+}
+
+/// Parses a filter's `field:value`.
+fn condition<R: Row>(text: &str) -> Result<(&'static Field<R>, Key), Error> {
+    let (name, value) = text.split_once(':').unwrap_or((text, ""));
+    let (name, value) = (name.trim(), value.trim());
+    let field = R::FIELDS.iter().find(|field| field.0 == name && field.1.contains(&value));
+    field.map(|field| (field, Key::Text(value.to_owned()))).ok_or_else(|| {
+        let fields = R::FIELDS.iter().filter(|field| !field.1.is_empty());
+        let known: Vec<_> =
+            fields.map(|field| format!("{}:{}", field.0, field.1.join("|"))).collect();
+        match known.is_empty() {
+            true => invalid_parameter("filter", "has no fields in this listing; search with 'q'"),
+            false => invalid_parameter("filter", &format!("must be one of {}", known.join(", "))),
+        }
+    })
+}
