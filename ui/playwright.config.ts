@@ -1,6 +1,14 @@
 import { resolve } from 'node:path';
 import { defineConfig } from '@playwright/test';
 
+const FIREFOX = process.env.UI_TEST_FIREFOX;
+const env = {
+  ...process.env,
+  FONTCONFIG_FILE: resolve('tests/support/fonts.conf'),
+  LC_ALL: 'C.UTF-8',
+  LANGUAGE: 'en_US',
+};
+
 // Tests wait for conditions. The timeouts are generous, so that a slow machine doesn't cause failures.
 export default defineConfig({
   testDir: 'tests',
@@ -23,13 +31,14 @@ export default defineConfig({
         '--font-render-hinting=none',
         '--disable-skia-runtime-opts',
       ],
-      env: {
-        ...process.env,
-        FONTCONFIG_FILE: resolve('tests/support/fonts.conf'),
-        LC_ALL: 'C.UTF-8',
-        LANGUAGE: 'en_US',
-      },
+      env,
     },
+    // This channel drives a stock Firefox over WebDriver BiDi, instead of Playwright's patched build.
+    ...(FIREFOX && {
+      browserName: 'firefox',
+      channel: 'moz-firefox',
+      launchOptions: { executablePath: FIREFOX, env },
+    }),
     viewport: { width: 1280, height: 800 },
     timezoneId: 'Europe/Berlin',
     actionTimeout: 60_000,

@@ -1,4 +1,5 @@
 import { PREVIOUS, eventually } from './support/cluster';
+import { inspectLooks } from './support/looks';
 import { COAST, FIELD, PROVIDER } from './support/site';
 import { expect, needs, test } from './support/test';
 import { signInAtProvider } from './support/user';
@@ -163,6 +164,20 @@ test('without a quorum, pages load with a warning and recover automatically', as
   await user.sees(/Unreachable:\s+node-\d, node-\d/);
   await expect(user.link('field')).toBeVisible();
   await expect(user.button('New formation')).toBeDisabled();
+
+  // Once the node reports the loss, no read waits for its timeout.
+  await eventually(async () => expect((await site.api('GET', '/health')).reason).toBeDefined());
+  await page.goto('about:blank');
+  // A consistent read that never returns shows that the page doesn't depend on it.
+  await page.route('**/session', () => undefined);
+  await page.goto(`${site.url}/_/`);
+  await user.sees('The current state of formations, devices and sinks is unknown');
+  await expect(user.link(/^archive/)).toContainText('unknown');
+  await expect(user.link(/^field/)).toContainText('unknown');
+  await expect(user.link(/^node-1 no quorum/)).toBeVisible();
+  await inspectLooks(user, 'no-quorum');
+  await page.unroute('**/session');
+  await user.jump('/orgs/acme');
   await site.startMissing();
   await expect(user.button('New formation')).toBeEnabled();
 });

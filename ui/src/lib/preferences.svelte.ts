@@ -22,6 +22,7 @@ export const preferences = {
   theme: new Preference('theme', 'system'),
   zone: new Preference('zone', 'local'),
   singleKeys: new Preference('single-keys', 'on'),
+  chartRange: new Preference('chart-range', '24 h'),
   organization: new Preference('organization', ''),
 };
 

@@ -1,31 +1,43 @@
 <script lang="ts">
+  import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
   import { flow } from '$lib/api/flow.svelte';
-  import type { InOrganization } from '$lib/api/routes';
   import { session } from '$lib/api/session.svelte';
   import Empty from '$lib/components/Empty.svelte';
   import Notice from '$lib/components/Notice.svelte';
   import Part from '$lib/components/Part.svelte';
   import Skeleton from '$lib/components/Skeleton.svelte';
-  import { allCompleteness } from '$lib/formations/completeness';
   import OrganizationTable from '$lib/organizations/OrganizationTable.svelte';
   import FirstSteps from '$lib/overview/FirstSteps.svelte';
   import FlowCharts from '$lib/overview/FlowCharts.svelte';
   import Needs from '$lib/overview/Needs.svelte';
   import Topology from '$lib/overview/Topology.svelte';
-  import { currentNeeds } from '$lib/overview/needs';
-  import { eventsBehind } from '$lib/sinks/states';
+  import { currentNeeds, needsAreKnown } from '$lib/overview/needs';
+  import { eventsBehind, isTroubled } from '$lib/sinks/states';
+  import { amount } from '$lib/text/units';
 
   const ORGANIZATIONS_MAX = 10;
   const needs = $derived(currentNeeds());
-  const all = $derived(session.maySomewhere('organization:read') ? read('/orgs', {}).data : []);
-  // A lag of a few events is normal; ordering by it would shuffle the rows every second.
-  const lag = (organization: InOrganization) => Math.floor(Math.log10(1 + eventsBehind(organization) / 100));
-  const organizations = $derived(
-    all?.toSorted((one, other) => lag(other) - lag(one)).slice(0, ORGANIZATIONS_MAX) ?? [],
+  const first = $derived(
+    session.maySomewhere('organization:read')
+      ? read('/orgs', {}, { limit: ORGANIZATIONS_MAX, total: true })
+      : undefined,
   );
-  const known = $derived(all && flow.loaded && (!session.may('cluster:read') || read('/cluster', {}).data));
-  const completeness = $derived(allCompleteness());
+  const troubled = $derived(new Set(flow.sinks.filter(isTroubled).map(({ org_id }) => org_id)));
+  // A lag of a few events is normal; ordering by it would shuffle the rows every second.
+  const urgency = (org_id: string) =>
+    Math.floor(Math.log10(1 + eventsBehind({ org_id }) / 100)) + Number(troubled.has(org_id));
+  // The flow covers all organizations, so the most urgent ones are shown wherever they are in the list.
+  const organizations = $derived.by(() => {
+    const listed = new Map(first?.data?.map((one) => [one.org_id, one]));
+    const urgent = first ? Object.keys(flow.latest).filter(urgency) : [];
+    return [...new Set([...urgent.sort((one, other) => urgency(other) - urgency(one)), ...listed.keys()])]
+      .slice(0, ORGANIZATIONS_MAX)
+      .flatMap((org_id) => listed.get(org_id) ?? read('/orgs/{org_id}', { org_id }).data ?? []);
+  });
+  const known = $derived(
+    (!first || first.data) && flow.loaded && (!session.may('cluster:read') || read('/cluster', {}).data),
+  );
 </script>
 
 <h1 class="unseen">Overview</h1>
@@ -38,7 +50,7 @@
   <Part title="Needs attention">
     {#if needs.length}
       <Needs {needs} />
-    {:else if known && (!completeness || completeness.data || completeness.problem)}
+    {:else if needsAreKnown()}
       <Notice tone="well">Nothing needs attention.</Notice>
     {:else}
       <Skeleton />
@@ -48,11 +60,14 @@
     {#if organizations.length <= 1 && session.may('organization:create')}
       <FirstSteps organization={organizations[0]} />
     {/if}
-    <Topology {organizations} />
+    <Topology />
     <FlowCharts />
     {#if organizations.length}
       <Part title="Organizations">
         <OrganizationTable rows={organizations} />
+        {#if first?.hasMore}
+          <p><a href={to`/orgs`}>All {first.total ? amount(first.total) : ''} organizations</a></p>
+        {/if}
       </Part>
     {/if}
   {/if}

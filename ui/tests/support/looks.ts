@@ -36,8 +36,13 @@ export async function wear(page: Page, { width, colorScheme, forcedColors }: Loo
   ]);
 }
 
-export async function inspect({ page }: User, name: string) {
-  await expect(page.locator('[aria-busy=true], [role=alert]'), name).toHaveText([]);
+export async function inspect(user: User, name: string) {
+  await expect(user.page.locator('[aria-busy=true], [role=alert]'), name).toHaveText([]);
+  await inspectLooks(user, name);
+}
+
+/** Like `inspect`, for a page that is expected to show an alert. */
+export async function inspectLooks({ page }: User, name: string) {
   if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(axe.source);
   for (const [lookName, look] of Object.entries<Look>(LOOKS)) {
     const title = `${name}-${lookName}`;

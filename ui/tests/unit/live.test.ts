@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { Resource } from '$lib/api/cache';
 import { WINDOW_MS, changeRate, seriesOf, withPoint } from '$lib/api/series';
+import { axisTop, runsOf, timeTicks } from '$lib/components/axes';
 import { holdOrder } from '$lib/components/order';
 import { mergeValues } from '$lib/forms/merge';
 
@@ -30,4 +31,12 @@ test('only fields that both sides changed to different values conflict', () => {
     { a: '0', b: '2', c: '2', d: '1' },
   );
   expect(merged).toMatchObject({ values: { a: '1', b: '2', c: '2', d: '1' }, conflicts: ['c'] });
+});
+
+test('axes have round labels, and no line crosses a time without data', () => {
+  expect([0, 0.4, 3, 10, 11, 585, 1001].map(axisTop)).toEqual([2, 2, 4, 10, 20, 600, 2000]);
+  const hour = 3_600_000;
+  expect(timeTicks(hour, 25 * hour, 2 * hour).map((at) => at / hour)).toEqual([4, 10, 16, 22]);
+  const samples = [0, 5, 15].map((at) => ({ at, value: 1 }));
+  expect(runsOf(samples, 5).map(({ length }) => length)).toEqual([2, 1]);
 });

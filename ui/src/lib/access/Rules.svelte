@@ -17,7 +17,7 @@
   let { org_id }: InOrganization = $props();
   let values = $state<Values>({ form: 'claims' });
   const fields: FieldSpec[] = [
-    { name: 'app_id', label: 'Formation', half: true },
+    { name: 'app_id', label: 'Formation', required: true, half: true },
     { name: 'idp_id', label: 'Provider', placeholder: 'any', half: true },
     {
       name: 'form',

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { endSession } from '$lib/access/acts';
   import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
   import type { QueryOf } from '$lib/api/routes';
   import { session } from '$lib/api/session.svelte';
   import Name from '$lib/components/Name.svelte';
@@ -14,7 +15,11 @@
 
 <Table
   label="Sessions"
-  source={read('/access/sessions', {}, query)}
+  listing={{
+    noun: 'session',
+    sorts: { Name: 'name', 'Signed in': 'created_at', 'Last used': 'last_used_at' },
+  }}
+  source={read('/access/sessions', {}, { ...query, ...listQuery() })}
   key={({ session_id }) => session_id}
   columns={['Name', 'Method', 'Source', 'Signed in', 'Last used', '']}
   empty="No sessions."

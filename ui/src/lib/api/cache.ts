@@ -49,6 +49,11 @@ export class Resource<T> {
     return !!this.#reply?.next;
   }
 
+  get total() {
+    this.#subscribe();
+    return this.#reply?.total;
+  }
+
   get full() {
     this.#subscribe();
     return this.#pages >= PAGES_MAX;

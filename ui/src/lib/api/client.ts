@@ -1,7 +1,7 @@
 // Each request may reach a different node, and any node may fail. Reads require the highest index seen so
 // far. Writes are retried with the same idempotency key until their outcome is known.
 
-import { connection } from '$lib/api/connection.svelte';
+import { FAILOVER_MS, connection } from '$lib/api/connection.svelte';
 import { Problem } from '$lib/api/problem';
 import {
   type AnswerOf,
@@ -19,11 +19,15 @@ const RETRY_DELAY_MS_MAX = 5000;
 const WRITE_PATIENCE_MS = 60_000;
 const READ_TRIES_MAX = 4;
 const ANSWER_TIMEOUT_MS = 35_000;
+/** How often a pending read checks whether it is waiting for a quorum that the node has lost. */
+const QUORUM_CHECK_MS = 500;
 
 export interface Reply<T> {
   value: T;
   index: number;
   next?: string;
+  /** The number of rows on all pages, if it was requested. */
+  total?: number;
 }
 
 export function delay(ms: number) {
@@ -57,6 +61,7 @@ async function attempt<T>(
       value: text ? parseJson(text) : undefined,
       index,
       next: response.headers.get('link')?.match(/<([^>]+)>; rel="next"/)?.[1],
+      total: response.headers.has('x-peat-total') ? Number(response.headers.get('x-peat-total')) : undefined,
     };
   } catch {
     return {
@@ -75,22 +80,51 @@ async function recovers(problem: Problem, url: string, tries: number): Promise<b
   return problem.needsUpgrade && tries < READ_TRIES_MAX;
 }
 
+let quorumCheck: Promise<void> | undefined;
+
+async function checkQuorum() {
+  const health: { reason?: string } = await fetch('/health', { signal: AbortSignal.timeout(FAILOVER_MS) })
+    .then((response) => response.json())
+    .catch(() => ({}));
+  // A node reports this only after several election timeouts.
+  if (health.reason?.includes('leader')) connection.staleSince ??= connection.now - FAILOVER_MS;
+  quorumCheck = undefined;
+}
+
+/** Waits for a consistent read. Gives up if the quorum is lost, which the read would report only after 5 s. */
+async function unlessQuorumIsLost<T>(read: Promise<T>): Promise<T | undefined> {
+  for (;;) {
+    const result = await Promise.race([read, delay(QUORUM_CHECK_MS).then(() => undefined)]);
+    if (result) return result;
+    if (!connection.staleSince) await Promise.race([read, (quorumCheck ??= checkQuorum())]);
+    if (connection.staleSince) return undefined;
+  }
+}
+
 /** Reads a URL. If no quorum confirms the read, falls back to a stale read and records when that began. */
 export async function getReply<T>(url: string, background = false): Promise<Reply<T>> {
   const began = connection.now;
   let unconfirmed = false;
   for (let tries = 1; ; tries++) {
     const target = new URL(url, location.origin);
-    if (unconfirmed || connection.staleSince) target.searchParams.set('consistency', 'stale');
-    const result = await attempt<T>(target.pathname + target.search, {
+    const stale: boolean = unconfirmed || !!connection.staleSince;
+    if (stale) target.searchParams.set('consistency', 'stale');
+    const read = attempt<T>(target.pathname + target.search, {
       headers: background ? { 'x-peat-background': '1' } : {},
     });
+    const result: Awaited<typeof read> | undefined = await (stale ? read : unlessQuorumIsLost(read));
+    if (!result) continue;
     if ('value' in result) {
       if (unconfirmed) connection.staleSince ??= connection.now;
       return result;
     }
-    const { problem } = result;
+    const problem: Problem = result.problem;
     if (await recovers(problem, url, tries)) continue;
+    // An older node can't count a list, and no node counts a very long one. The rows are still of use.
+    if (problem.code === 'invalid_query' && target.searchParams.has('total')) {
+      target.searchParams.delete('total');
+      return getReply(target.pathname + target.search, background);
+    }
     if (problem.code === 'unreachable') connection.lostSince ??= began;
     if (!problem.transient || tries >= READ_TRIES_MAX) throw problem;
     unconfirmed ||= problem.code === 'unavailable';

@@ -1,3 +1,6 @@
+/** A problem that is shorter than this may be a failover. */
+export const FAILOVER_MS = 3000;
+
 /** The state of this tab's connection to the gateway. */
 class Connection {
   /** The highest log index seen. Each request requires it, which keeps reads monotonic. */
@@ -19,13 +22,16 @@ class Connection {
   /** Resolves once the user has signed in again after a 401. */
   signInAgain?: () => Promise<void>;
 
+  /** Whether the data on screen may be outdated, so that nothing may be shown as healthy. */
+  uncertain = $derived(this.lasts(this.staleSince) || this.lasts(this.lostSince));
+
   saw(index: number) {
     if (index > this.index) this.index = index;
   }
 
   /** Returns whether a problem has lasted longer than a failover takes. */
   lasts(since: number | undefined): since is number {
-    return since !== undefined && this.now - since >= 3000;
+    return since !== undefined && this.now - since >= FAILOVER_MS;
   }
 }
 

@@ -1,13 +1,25 @@
-import { getReply } from '$lib/api/client';
+import { type Reply, getReply } from '$lib/api/client';
 import { connection } from '$lib/api/connection.svelte';
-import type { AnswerOf } from '$lib/api/routes';
-import { type FlowPoint, type Measure, seriesOf, withPoint } from '$lib/api/series';
+import { type AnswerOf, urlOf } from '$lib/api/routes';
+import { type FlowPoint, type Measure, WINDOW_MS, seriesOf, withPoint } from '$lib/api/series';
 import { session } from '$lib/api/session.svelte';
 
-/** Journal heads and sink cursors by organization: the latest values and the last 15 minutes. */
+async function recentFlows() {
+  const all: AnswerOf<'/flow'> = [];
+  let url: string | undefined = urlOf('/flow', {}, { since: Date.now() + connection.skewMs - WINDOW_MS });
+  while (url) {
+    const reply: Reply<typeof all> = await getReply(url, true);
+    all.push(...reply.value);
+    url = reply.next;
+  }
+  return all;
+}
+
+/** Journal heads and sink cursors by organization: the latest values, and enough samples for rates. */
 class Flow {
   latest = $state.raw<Record<string, FlowPoint | undefined>>({});
   loaded = $state(false);
+  failed = $state(false);
   #history = $state.raw<Record<string, FlowPoint[]>>({});
 
   sinks = $derived(
@@ -18,16 +30,15 @@ class Flow {
 
   async load() {
     // After a failure the stream or the next poll fills the gap.
-    const reply =
-      session.maySomewhere('sink:read') &&
-      (await getReply<AnswerOf<'/flow'>>('/flow', true).catch(() => undefined));
+    const all = session.maySomewhere('sink:read') ? await recentFlows().catch(() => undefined) : [];
     this.loaded = true;
-    if (!reply || connection.paused) return;
+    this.failed = !all;
+    if (!all || connection.paused) return;
     this.#history = Object.fromEntries(
-      reply.value.map(({ org_id, points }) => [org_id, points.reduce(withPoint, [])]),
+      all.map(({ org_id, points }) => [org_id, points.reduce(withPoint, [])]),
     );
     if (connection.polling || !Object.keys(this.latest).length)
-      this.latest = Object.fromEntries(reply.value.map(({ org_id, points }) => [org_id, points.at(-1)]));
+      this.latest = Object.fromEntries(all.map(({ org_id, points }) => [org_id, points.at(-1)]));
   }
 
   record(byPath: Record<string, Omit<FlowPoint, 'at'>>) {
@@ -37,6 +48,7 @@ class Flow {
       ([path, point]) => [path.slice('/orgs/'.length), { ...point, at }] as const,
     );
     this.latest = Object.fromEntries(points);
+    this.failed = false;
     const history = points.map(([org, point]) => [org, withPoint(this.#of(org), point)] as const);
     if (history.some(([org, grown]) => grown !== this.#history[org]))
       this.#history = Object.fromEntries(history);

@@ -41,6 +41,9 @@ export class Problem extends Error {
 
   /** Whether the node that responded is older than this UI. */
   get needsUpgrade() {
-    return ['unknown_path', 'version_not_enabled'].includes(this.code);
+    return (
+      ['unknown_path', 'version_not_enabled'].includes(this.code) ||
+      (this.code === 'invalid_query' && this.message.includes('is not supported'))
+    );
   }
 }

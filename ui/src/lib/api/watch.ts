@@ -2,6 +2,7 @@
 
 import { compareUi } from '$lib/api/build';
 import { invalidateWhere, read } from '$lib/api/cache';
+import { getReply } from '$lib/api/client';
 import { connection } from '$lib/api/connection.svelte';
 import { flow } from '$lib/api/flow.svelte';
 import { session } from '$lib/api/session.svelte';
@@ -11,8 +12,9 @@ import { hasMajority } from '$lib/cluster/members';
 const HELLO_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 5000;
 const UI_CHECK_INTERVAL_MS = 5 * 60_000;
-/** Paths that are polled because they are not replicated state, so the stream can't report their changes. */
-const POLLED = /^\/(jobs|completeness|cluster\/(vitals|backups|keys))$|\/(status|attempts|forwarding)$/;
+/** Paths that are polled, because the stream doesn't report their changes. */
+const POLLED =
+  /^\/(health|jobs|completeness|formations|flow\/history|cluster\/(health|vitals|backups|keys))$|\/(status|attempts|forwarding)$/;
 
 let clusterId: string | undefined;
 let connected = false;
@@ -108,6 +110,8 @@ export function startWatching(): () => void {
     setInterval(() => {
       invalidateWhere((path) => connection.polling || POLLED.test(path));
       if (connection.polling) void flow.load();
+      // Only the cluster's status would tell an idle page that the quorum is lost. A consistent read does too.
+      if (!session.may('cluster:read')) getReply('/session', true).catch(() => undefined);
     }, POLL_INTERVAL_MS),
   ];
   return () => {

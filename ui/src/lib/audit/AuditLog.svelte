@@ -12,6 +12,9 @@
   import { inWords, shortId } from '$lib/text/names';
   import { amount, duration } from '$lib/text/units';
 
+  /** A membership change or a leadership transfer is logged as `decided`, before it is carried out. */
+  const SUCCESSES = ['done', 'decided'];
+
   let {
     org_id,
     query,
@@ -56,10 +59,11 @@
     <td><Name text={targetName(entry)} /></td>
     <td><Time at={entry.timestamp_ms} only="clock" /></td>
     <td>
-      <State
-        tone={entry.result === 'done' ? 'well' : 'warn'}
-        text={entry.result === 'done' ? 'done' : `rejected: ${entry.result}`}
-      />
+      {#if SUCCESSES.includes(entry.result)}
+        <State tone="well" text={entry.result === 'done' ? 'done' : 'accepted'} />
+      {:else}
+        <State tone="warn" text="rejected: {entry.result}" />
+      {/if}
     </td>
     <td>{amount(entry.number)}</td>
   {/snippet}

@@ -6,7 +6,7 @@
   import Notice from '$lib/components/Notice.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
   import type { Act } from '$lib/forms/acts.svelte';
-  import { amount } from '$lib/text/units';
+  import { amount, counted } from '$lib/text/units';
 
   const SHOWN_AFTER_MS = 10 * 60_000;
   let { kind, title, org_id, sink_id }: { kind: string; title: string; org_id?: string; sink_id?: string } =
@@ -27,7 +27,9 @@
 {#if job && connection.now - (job.finished_at ?? Infinity) < SHOWN_AFTER_MS}
   <Notice tone={job.state === 'failed' || job.failed ? 'bad' : job.state === 'done' ? 'well' : 'off'}>
     <strong role="status">{title}: {job.state}.</strong>
-    {amount(job.done)} of {amount(job.total)}{job.failed ? `, ${amount(job.failed)} failed` : ''}{job.message
+    {amount(job.done)} of {kind === 'redrive'
+      ? counted(job.total, 'rejected event')
+      : amount(job.total)}{job.failed ? `, ${amount(job.failed)} failed` : ''}{job.message
       ? `: ${job.message}`
       : '.'}
     {#snippet actions()}

@@ -191,7 +191,7 @@ export function releaseCluster({ unknown }: Schemas['RestoredView']): Act {
     dialog: {
       title: 'Release the restored cluster',
       submit: 'Release',
-      text: `The gateway resumes observing meshes and delivering to sinks. Not covered by the backup: ${unknown.join('; ')}.`,
+      text: `The gateway resumes observing formations and delivering to sinks. Not covered by the backup: ${unknown.join('; ')}.`,
       typed: 'release',
       command: () => commandLine('cluster release'),
     },

@@ -1,3 +1,4 @@
+import { connection } from '$lib/api/connection.svelte';
 import type { Schemas } from '$lib/api/routes';
 import type { Tone } from '$lib/components/tone';
 import { inWords } from '$lib/text/names';
@@ -37,7 +38,7 @@ export function membersByName({ nodes }: ClusterStatus): Member[] {
 }
 
 export function memberTone({ reachable, alarms, role }: Member): Tone {
-  return !reachable || alarms.length ? 'bad' : role === 'candidate' ? 'warn' : 'well';
+  return !reachable || alarms.length ? 'bad' : role === 'candidate' || connection.uncertain ? 'warn' : 'well';
 }
 
 const VERDICTS: Record<string, string> = {

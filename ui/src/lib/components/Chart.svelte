@@ -1,34 +1,47 @@
+<!-- @component A value over time, with its current value as the headline. Times without data stay empty. -->
 <script lang="ts">
-  import { STEP_MS, type Sample } from '$lib/api/series';
   import Table from '$lib/components/Table.svelte';
-  import { clockTime } from '$lib/text/time';
-  import { amount, duration } from '$lib/text/units';
+  import { type Sample, axisTop, runsOf, timeTicks } from '$lib/components/axes';
+  import { clockTime, offsetMinutes, toTimeInput } from '$lib/text/time';
+  import { amount } from '$lib/text/units';
 
-  let { label, samples, unit = '/s' }: { label: string; samples: Sample[]; unit?: string } = $props();
+  interface Props {
+    label: string;
+    current?: number;
+    samples: Sample[];
+    stepMs: number;
+    from: number;
+    until: number;
+    /** What a flagged interval means. */
+    flag?: string;
+  }
+  let { label, current, samples, stepMs, from, until, flag }: Props = $props();
   let asTable = $state(false);
-  let pointed = $state.raw<Sample>();
+  let pointedAt = $state<number>();
 
-  const first = $derived(samples[0]?.at ?? 0);
-  const span = $derived((samples.at(-1)?.at ?? 0) - first);
-  const peak = $derived(Math.max(0, ...samples.map(({ value }) => value)));
-  const shown = $derived(pointed ?? samples.at(-1));
-  const x = (at: number) => ((at - first) / span) * 100;
-  const line = $derived(
-    samples.map(({ at, value }) => `${x(at)},${98 - (value / (peak || 1)) * 88}`).join(' '),
-  );
+  const top = $derived(axisTop(Math.max(0, ...samples.map(({ value }) => value))));
+  const pointed = $derived(samples.find(({ at }) => pointedAt && at <= pointedAt && pointedAt < at + stepMs));
+  const shown = $derived(pointedAt ? pointed?.value : current);
+  const x = (at: number) => Math.min(100, Math.max(0, ((at - from) / (until - from)) * 100));
+  const y = (value: number) => 100 - (value / top) * 100;
+  const compact = new Intl.NumberFormat('en', { notation: 'compact' });
 
-  function point({ offsetX, currentTarget }: PointerEvent & { currentTarget: Element }) {
-    pointed = samples.find(
-      ({ at }) => at + STEP_MS / 2 >= first + (offsetX / currentTarget.clientWidth) * span,
-    );
+  /** Draws each sample across its whole interval, because it describes all of it. */
+  const steps = (run: Sample[]) =>
+    run.map(({ at, value }) => `${x(at)},${y(value)} ${x(at + stepMs)},${y(value)}`).join(' ');
+
+  function point({ clientX, currentTarget }: PointerEvent & { currentTarget: Element }) {
+    const { left, width } = currentTarget.getBoundingClientRect();
+    pointedAt = from + ((clientX - left) / width) * (until - from);
   }
 </script>
 
 <figure class="panel" aria-label={label}>
   <div class="row">
     <p class="grow">
-      <strong>{shown ? amount(shown.value) : '–'}</strong>
-      <span class="quiet">{label}{unit} {pointed ? `at ${clockTime(pointed.at)}` : ''}</span>
+      {label}
+      <strong>{shown === undefined ? '–' : amount(shown)}</strong>
+      <span class="quiet">{pointedAt ? `at ${clockTime(pointed?.at ?? pointedAt)}` : 'now'}</span>
     </p>
     <button class="plain" onclick={() => (asTable = !asTable)}>
       {asTable ? 'Show chart' : 'Show table'}
@@ -39,59 +52,106 @@
       {label}
       rows={samples.toReversed()}
       key={({ at }) => at}
-      columns={['Time', label + unit]}
-      numeric={[label + unit]}
+      columns={['Time', label]}
+      numeric={[label]}
       empty="No data yet."
     >
-      {#snippet cells({ at, value })}
-        <td>{clockTime(at)}</td>
+      {#snippet cells({ at, value, flagged })}
+        <td>{clockTime(at)}{flagged ? `, ${flag}` : ''}</td>
         <td>{amount(value)}</td>
       {/snippet}
     </Table>
   {:else}
-    <svg
-      viewBox="0 0 100 100"
-      preserveAspectRatio="none"
-      role="img"
-      aria-label="{label} over time"
-      onpointermove={point}
-      onpointerleave={() => (pointed = undefined)}
-    >
-      {#if span}
-        <polygon points="0,100 {line} 100,100" />
-        <polyline points={line} />
-        {#if pointed}<path d="M{x(pointed.at)} 0v100" />{/if}
+    <div class="plot">
+      {#each [0, top / 2, top] as value (value)}
+        <small class="value" style:top="{y(value)}%">{compact.format(value)}</small>
+      {/each}
+      <svg
+        viewBox="0 0 100 100"
+        preserveAspectRatio="none"
+        role="img"
+        aria-label="{label} over time"
+        onpointermove={point}
+        onpointerleave={() => (pointedAt = undefined)}
+      >
+        {#each runsOf( samples.filter(({ flagged }) => flagged), stepMs ) as run (run[0].at)}
+          <rect x={x(run[0].at)} width={x(run[run.length - 1].at + stepMs) - x(run[0].at)} height="100" />
+        {/each}
+        <path class="grid" d="M0 0h100M0 50h100M0 100h100" />
+        {#each runsOf(samples, stepMs) as run (run[0].at)}
+          {const line = $derived(steps(run))}
+          <polygon points="{x(run[0].at)},100 {line} {x(run[run.length - 1].at + stepMs)},100" />
+          <polyline points={line} />
+        {/each}
+        {#if pointedAt}<path d="M{x(pointedAt)} 0v100" />{/if}
+      </svg>
+      {#each timeTicks(from, until, offsetMinutes(until) * 60_000) as at (at)}
+        <small class="time" style:left="{x(at)}%">{toTimeInput(at).slice(11, 16)}</small>
+      {/each}
+      {#if !samples.length}
+        <small class="note">No data yet</small>
+      {:else if samples.some(({ flagged }) => flagged)}
+        <small class="note">Shaded: {flag}</small>
       {/if}
-    </svg>
-    <div class="row">
-      <small class="grow">{span ? `last ${duration(span)}` : 'measuring…'}</small>
-      <small>peak {amount(peak)}{unit}</small>
     </div>
   {/if}
 </figure>
 
 <style>
   strong {
+    margin-left: 4px;
     font-size: 1.25rem;
     font-variant-numeric: tabular-nums;
+  }
+  .plot {
+    position: relative;
+    margin: 18px 10px 20px 34px;
+  }
+  small {
+    position: absolute;
+    font-size: 0.6875rem;
+    font-variant-numeric: tabular-nums;
+    line-height: 1;
+    white-space: nowrap;
+    pointer-events: none;
+  }
+  .value {
+    right: calc(100% + 6px);
+    translate: 0 -50%;
+  }
+  .time {
+    top: calc(100% + 7px);
+    translate: -50%;
+  }
+  .note {
+    right: 0;
+    bottom: calc(100% + 4px);
   }
   svg {
     display: block;
     width: 100%;
-    height: 52px;
-    margin-block: 4px;
-    border-bottom: var(--border);
+    height: 64px;
+    overflow: visible;
   }
   polygon {
     fill: var(--accent);
     opacity: 0.1;
+  }
+  rect {
+    fill: var(--warn);
+    opacity: 0.2;
   }
   polyline,
   path {
     fill: none;
     stroke: var(--accent);
     stroke-width: 1.5;
+    stroke-linecap: round;
     stroke-linejoin: round;
     vector-effect: non-scaling-stroke;
+  }
+  .grid {
+    stroke: var(--line);
+    stroke-width: 1;
   }
 </style>

@@ -12,3 +12,13 @@
   </div>
   {#if children}<div class="row">{@render children()}</div>{/if}
 </div>
+
+<style>
+  h1 {
+    display: -webkit-box;
+    overflow: hidden;
+    -webkit-box-orient: vertical;
+    -webkit-line-clamp: 2;
+    line-clamp: 2;
+  }
+</style>

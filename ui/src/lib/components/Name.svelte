@@ -5,7 +5,10 @@
   let { text }: { text: string } = $props();
 </script>
 
-<bdi class={{ long: text.length > 24 }}>{withMarks(text)}</bdi>
+<!-- Tables and headings clip a name that has a title. -->
+<bdi class={{ long: text.length > 24 }} title={text.length > 48 ? withMarks(text) : undefined}>
+  {withMarks(text)}
+</bdi>
 
 <style>
   .long {

@@ -4,10 +4,12 @@
   import { param, setParams } from '$lib/address';
   import { Resource } from '$lib/api/cache';
   import { connection } from '$lib/api/connection.svelte';
+  import type { Listing } from '$lib/api/listing';
   import Code from '$lib/components/Code.svelte';
   import Empty from '$lib/components/Empty.svelte';
   import Failure from '$lib/components/Failure.svelte';
   import Icon from '$lib/components/Icon.svelte';
+  import ListControls from '$lib/components/ListControls.svelte';
   import RowGroup from '$lib/components/RowGroup.svelte';
   import Skeleton from '$lib/components/Skeleton.svelte';
   import { holdOrder } from '$lib/components/order';
@@ -25,6 +27,9 @@
     numeric?: string[];
     /** The query parameters that filter this list. */
     filters?: string[];
+    listing?: Listing;
+    /** The page's own filters, shown among those of `listing`. */
+    controls?: Snippet;
     /** The list is a sliding window on a stream. Rows are kept while it is frozen or a row is expanded. */
     sliding?: boolean;
     empty: string;
@@ -40,7 +45,9 @@
     key,
     columns,
     numeric = [],
-    filters = [],
+    filters: ownFilters = [],
+    listing,
+    controls,
     sliding = false,
     empty,
     command,
@@ -48,6 +55,8 @@
     details,
   }: Props = $props();
 
+  const filters = $derived(listing ? [...ownFilters, 'q', 'filter'] : ownFilters);
+  const filtered = $derived(filters.some((name) => param(name)));
   let hovered = $state(false);
   let focused = $state(false);
   let selected = $state(false);
@@ -87,6 +96,10 @@
     });
   }
 
+  function orderOf(field: string) {
+    return param('sort') === field ? 'ascending' : param('sort') === `-${field}` ? 'descending' : undefined;
+  }
+
   function noteSelection() {
     const selection = getSelection();
     selected = !!selection && !selection.isCollapsed && !!table?.contains(selection.anchorNode);
@@ -105,6 +118,11 @@
 
 <svelte:document onselectionchange={noteSelection} />
 
+{#if listing}
+  <ListControls {listing} total={source?.total} {filtered} hasRows={!!view?.groups.length}>
+    {@render controls?.()}
+  </ListControls>
+{/if}
 {#if !view}
   {#if source?.problem}
     <Failure problem={source.problem} retry={() => source.refresh()} />
@@ -132,8 +150,21 @@
         <tr>
           {#if details}<th><span class="unseen">Details</span></th>{/if}
           {#each columns as title (title)}
-            <th class={{ numeric: numeric.includes(title) }}>
-              <span class={{ unseen: !title }}>{title || 'Actions'}</span>
+            {const field = $derived(listing?.sorts[title])}
+            {const order = $derived(field ? orderOf(field) : undefined)}
+            <th class={{ numeric: numeric.includes(title) }} aria-sort={order}>
+              {#if field}
+                <button
+                  class="plain"
+                  title="Sort by this column"
+                  onclick={() => setParams({ sort: order === 'ascending' ? `-${field}` : field })}
+                >
+                  {title}
+                  <span aria-hidden="true">{order === 'ascending' ? '↑' : order ? '↓' : '↕'}</span>
+                </button>
+              {:else}
+                <span class={{ unseen: !title }}>{title || 'Actions'}</span>
+              {/if}
             </th>
           {/each}
         </tr>
@@ -172,7 +203,7 @@
       {/each}
     </table>
   </div>
-{:else if filters.some((name) => param(name))}
+{:else if filtered}
   <Empty text={source?.hasMore ? 'No matches so far.' : 'No matches.'}>
     <button onclick={() => setParams(Object.fromEntries(filters.map((name) => [name, ''])))}>
       Clear filter
@@ -222,6 +253,15 @@
     text-align: left;
     white-space: nowrap;
   }
+  th button {
+    gap: 4px;
+    margin: -4px;
+    color: inherit;
+    font: inherit;
+  }
+  th[aria-sort] {
+    color: var(--text);
+  }
   [data-row] {
     border-top: var(--border);
     &:hover,
@@ -239,6 +279,15 @@
     > :global(td) {
       height: var(--target);
       padding: 4px 12px;
+    }
+    :global(bdi[title]) {
+      display: -webkit-inline-box;
+      overflow: hidden;
+      vertical-align: top;
+      -webkit-box-orient: vertical;
+      -webkit-line-clamp: 2;
+      line-clamp: 2;
+      max-width: 48ch;
     }
     :global(.first a) {
       font-weight: 500;

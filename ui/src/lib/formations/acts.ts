@@ -175,7 +175,7 @@ export function showCredentials({ org_id, app_id }: InFormation): Act {
     dialog: {
       title: `Show the credentials of ${app_id}`,
       submit: 'Show',
-      text: 'Anyone with these credentials can join the mesh. Viewing them is recorded in the audit log.',
+      text: 'Anyone with these credentials can join the formation. Viewing them is recorded in the audit log.',
       command: () => commandLine('formation credentials', [app_id], { org: org_id }),
     },
     run: () =>

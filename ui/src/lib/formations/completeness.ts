@@ -1,4 +1,5 @@
 import { read } from '$lib/api/cache';
+import { connection } from '$lib/api/connection.svelte';
 import type { Schemas } from '$lib/api/routes';
 import { session } from '$lib/api/session.svelte';
 import type { Tone } from '$lib/components/tone';
@@ -19,7 +20,7 @@ export function completenessState({
   documents_behind,
   gap_count,
 }: Schemas['FormationCompleteness']): { tone: Tone; text: string } {
-  switch (status) {
+  switch (connection.uncertain && status !== 'incomplete' ? 'unknown' : status) {
     case 'complete':
       return { tone: 'well', text: 'Complete' };
     case 'catching_up':

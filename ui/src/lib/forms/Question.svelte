@@ -25,6 +25,8 @@
     const asked = JSON.stringify(values);
     problem = undefined;
     try {
+      const missing = fields.find(({ name, required }) => required && !values[name]?.trim());
+      if (missing) throw Problem.ofField(missing.name, `${missing.label} is required.`);
       const result = await ask(new Entered(values));
       if (asked === JSON.stringify(values)) answer = result;
     } catch (error) {

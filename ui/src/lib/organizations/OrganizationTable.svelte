@@ -1,17 +1,20 @@
 <script lang="ts">
   import { to } from '$lib/address';
   import { Resource } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
   import { flow } from '$lib/api/flow.svelte';
+  import type { Listing } from '$lib/api/listing';
   import { changeRate } from '$lib/api/series';
   import Name from '$lib/components/Name.svelte';
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
+  import { orUnknown } from '$lib/components/tone';
   import type { Organization } from '$lib/organizations/acts';
   import { eventsBehind, isTroubled } from '$lib/sinks/states';
   import { commandLine } from '$lib/text/shell';
   import { amount, sumOf } from '$lib/text/units';
 
-  let list: { source?: Resource<Organization[]>; rows?: Organization[] } = $props();
+  let list: { source?: Resource<Organization[]>; rows?: Organization[]; listing?: Listing } = $props();
 </script>
 
 <Table
@@ -34,16 +37,17 @@
     <td>
       {#if sinks.length}
         <State
-          tone={troubled ? 'warn' : running ? 'well' : 'off'}
-          text={troubled
-            ? `${troubled} of ${sinks.length} unhealthy`
-            : `${running} of ${sinks.length} running`}
+          {...orUnknown(
+            troubled
+              ? { tone: 'warn', text: `${troubled} of ${sinks.length} unhealthy` }
+              : { tone: running ? 'well' : 'off', text: `${running} of ${sinks.length} running` },
+          )}
         />
       {:else}
         –
       {/if}
     </td>
-    <td>{amount(flow.series(changeRate, org_id).at(-1)?.value ?? 0)}</td>
+    <td>{connection.uncertain ? '–' : amount(flow.series(changeRate, org_id).at(-1)?.value ?? 0)}</td>
     <td>{amount(eventsBehind({ org_id }))}</td>
     <td>{amount(sumOf(sinks, (sink) => sink.dead_letters))}</td>
   {/snippet}

@@ -1,14 +1,14 @@
-<!-- @component The data flow from the meshes through the leader to the sinks. Three lists on a phone. -->
+<!-- @component The data flow from the formations through the leader to the sinks. Three lists on a phone. -->
 <script lang="ts">
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
+  import { connection } from '$lib/api/connection.svelte';
   import { flow } from '$lib/api/flow.svelte';
-  import type { InOrganization } from '$lib/api/routes';
   import { session } from '$lib/api/session.svelte';
   import { hasMajority, majoritySummary, memberTone, membersByName, stopVerdict } from '$lib/cluster/members';
   import Name from '$lib/components/Name.svelte';
   import State from '$lib/components/State.svelte';
-  import type { Tone } from '$lib/components/tone';
+  import { type Tone, orUnknown } from '$lib/components/tone';
   import { formationName, formationPage } from '$lib/formations/acts';
   import { allCompleteness, completenessState } from '$lib/formations/completeness';
   import { chosenOrganization } from '$lib/shell/destinations';
@@ -25,50 +25,53 @@
     leads?: boolean;
   }
 
-  /** Maximum number of meshes or sinks per column. The column heading links to the rest. */
+  /** Maximum number of formations or sinks per column. The column heading links to the rest. */
   const BOXES_MAX = 5;
 
-  let { organizations }: { organizations: InOrganization[] } = $props();
   const chosen = $derived(chosenOrganization());
   const cluster = $derived(session.may('cluster:read') ? read('/cluster', {}).data : undefined);
 
-  const usages = $derived(
-    organizations
-      .slice(0, BOXES_MAX)
-      .map(({ org_id }) => ({ org_id, usage: read('/orgs/{org_id}/usage', { org_id }) })),
+  const busiest = $derived(
+    session.maySomewhere('formation:read')
+      ? read('/formations', {}, { sort: '-connected', limit: BOXES_MAX })
+      : undefined,
   );
-  const loading = $derived(usages.some(({ usage }) => !usage.data && !usage.problem));
-  const notComplete = $derived(
-    new Map(
-      allCompleteness()
-        ?.data?.filter(({ status }) => status !== 'complete')
-        .map((formation) => [
-          formationName(formation),
-          { tone: completenessState(formation).tone, state: inWords(formation.status) },
-        ]),
-    ),
-  );
-  const meshes = $derived(
-    usages
-      .flatMap(({ org_id, usage }) => usage.data?.by_formation.map((use) => ({ ...use, org_id })) ?? [])
-      .sort((one, other) => other.connected - one.connected)
-      .map((use): Box => ({
-        name: use.app_id,
-        href: formationPage(use),
-        tone: use.connected ? 'well' : 'off',
-        state: `${amount(use.connected)} connected`,
-        note: `${use.org_id} · ${counted(use.documents.used, 'document')}`,
-        ...notComplete.get(formationName(use)),
-      }))
-      .sort((one, other) => Number(other.tone === 'bad') - Number(one.tone === 'bad')),
-  );
+  const loading = $derived(busiest && !busiest.data && !busiest.problem);
+  const formations = $derived.by(() => {
+    const completeness = allCompleteness()?.data ?? [];
+    const incomplete = completeness.filter(({ status }) => status === 'incomplete');
+    const shown = new Map([...incomplete, ...(busiest?.data ?? [])].map((one) => [formationName(one), one]));
+    return [...shown].slice(0, BOXES_MAX).map(([name, one]): Box => {
+      const report = completeness.find((other) => formationName(other) === name);
+      const connected = 'connected' in one ? one.connected : 0;
+      const { tone, text } = orUnknown(
+        report && report.status !== 'complete'
+          ? { tone: completenessState(report).tone, text: inWords(report.status) }
+          : one.status === 'suspended'
+            ? { tone: 'off', text: one.status }
+            : { tone: connected ? 'well' : 'off', text: `${amount(connected)} connected` },
+      );
+      const size = 'documents' in one ? counted(one.documents, 'document') : counted(one.gap_count, 'gap');
+      return {
+        name: one.app_id,
+        href: formationPage(one),
+        tone,
+        state: text,
+        note: `${one.org_id} · ${size}`,
+      };
+    });
+  });
   const nodes = $derived(
     cluster
       ? membersByName(cluster).map((node): Box => ({
           name: node.name,
           href: to`/cluster/members/${node.node_id}`,
-          tone: memberTone(node),
-          state: node.role,
+          tone: connection.lasts(connection.lostSince) ? 'off' : memberTone(node),
+          state: connection.lasts(connection.lostSince)
+            ? 'unknown'
+            : node.reachable && !hasMajority(cluster)
+              ? 'no quorum'
+              : node.role,
           note: stopVerdict(node) + (node.reachable && node.lag ? ` · lag ${amount(node.lag)}` : ''),
           leads: node.node_id === cluster.leader && hasMajority(cluster),
         }))
@@ -95,13 +98,15 @@
       })),
   );
 
-  const rows = $derived(Math.max(nodes.length, Math.min(BOXES_MAX, Math.max(meshes.length, sinks.length))));
+  const rows = $derived(
+    Math.max(nodes.length, Math.min(BOXES_MAX, Math.max(formations.length, sinks.length))),
+  );
   const middle = (index: number, count: number) => (rows - count) / 2 + index + 0.5;
   const leader = $derived(nodes.findIndex(({ leads }) => leads));
-  const further = (boxes: Box[]) => (boxes.length > BOXES_MAX ? `${BOXES_MAX} of ${boxes.length}` : '');
+  const further = (total = 0) => (total > BOXES_MAX ? `${BOXES_MAX} of ${amount(total)}` : '');
 </script>
 
-{#snippet column(title: string, href: string | false, note: string, boxes: Box[])}
+{#snippet column(title: string, href: string | false, note: string, boxes: Box[], failed = false)}
   <div class="column">
     <h2>
       {#if href}<a {href}>{title}</a>{:else}{title}{/if}
@@ -118,7 +123,7 @@
         </li>
       {:else}
         {#if !loading}
-          <li class="panel none quiet">{href ? 'None yet' : 'No permission to view'}</li>
+          <li class="panel none quiet">{failed ? 'Unknown' : href ? 'None yet' : 'No permission to view'}</li>
         {/if}
       {/each}
     </ul>
@@ -139,21 +144,23 @@
   </svg>
 {/snippet}
 
-<section aria-label="Meshes, nodes and sinks">
+<section aria-label="Formations, nodes and sinks">
   {@render column(
-    'Meshes',
+    'Formations',
     session.maySomewhere('formation:read') && (chosen ? to`/orgs/${chosen}` : to`/orgs`),
-    further(meshes),
-    meshes.slice(0, BOXES_MAX),
+    further(busiest?.total),
+    formations,
+    !!busiest?.problem,
   )}
-  {@render wires(meshes.slice(0, BOXES_MAX), 0)}
+  {@render wires(formations, 0)}
   {@render column('Nodes', !!cluster && to`/cluster`, cluster ? majoritySummary(cluster) : '', nodes)}
   {@render wires(sinks.slice(0, BOXES_MAX), 2)}
   {@render column(
     'Sinks',
     session.may('sink:read', { org_id: chosen }) && (chosen ? to`/orgs/${chosen}/sinks` : to`/orgs`),
-    further(sinks),
+    further(sinks.length),
     sinks.slice(0, BOXES_MAX),
+    flow.failed,
   )}
 </section>
 

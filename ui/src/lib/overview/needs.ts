@@ -12,8 +12,9 @@ import { renewalIsOverdue } from '$lib/devices/certificates';
 import { formationName, formationPage } from '$lib/formations/acts';
 import { FORMATIONS_MAX, allCompleteness } from '$lib/formations/completeness';
 import type { Act } from '$lib/forms/acts.svelte';
+import { readableResponse } from '$lib/sinks/letters';
 import { isTroubled, sinkName, sinkState } from '$lib/sinks/states';
-import { inWords, withMarks } from '$lib/text/names';
+import { asSentence, inWords, withMarks } from '$lib/text/names';
 import { relativeTime } from '$lib/text/time';
 import { DAY_MS, amount, counted, duration } from '$lib/text/units';
 
@@ -29,8 +30,78 @@ export interface Need {
 /** Maximum number of unhealthy sinks whose cause is fetched. The rest are only listed by name. */
 const EXPLAINED_SINKS_MAX = 8;
 
+/** The resources that issues are derived from. Each is absent if the user may not read it. */
+function sources() {
+  const seesCluster = session.may('cluster:read');
+  return {
+    cluster: seesCluster ? read('/cluster', {}) : undefined,
+    health: seesCluster ? read('/health', {}) : undefined,
+    members: seesCluster ? read('/cluster/health', {}) : undefined,
+    backups: seesCluster ? read('/cluster/backups', {}) : undefined,
+    completeness: allCompleteness(),
+    enrollments: session.maySomewhere('enrollment:read') ? read('/enrollments/counts', {}) : undefined,
+    certificates: session.maySomewhere('certificate:read')
+      ? read('/certificates', {}, { expiring_within_ms: 7 * DAY_MS, sort: 'valid_until' })
+      : undefined,
+  };
+}
+
+/** Returns whether every source has responded, so that an empty list of issues means that there are none. */
+export function needsAreKnown(): boolean {
+  return flow.loaded && Object.values(sources()).every((source) => !source || source.data || source.problem);
+}
+
+function unknownNeeds(): Need[] {
+  const href = session.may('cluster:read') ? to`/cluster` : to`/help`;
+  if (connection.uncertain && sources().cluster?.data?.cluster_id !== null)
+    return [
+      {
+        tone: 'bad',
+        text: 'The current state of formations, devices and sinks is unknown',
+        detail: connection.lostSince
+          ? 'No node responds.'
+          : 'Without a quorum, nothing is observed or delivered.',
+        href,
+      },
+    ];
+  const failed = Object.entries(sources()).filter(
+    ([, source]) => source?.problem && !source.problem.needsUpgrade,
+  );
+  const names = [...failed.map(([name]) => name), ...(flow.failed ? ['sinks'] : [])];
+  const detail = failed.at(0)?.[1]?.problem?.message;
+  return names.length ? [{ tone: 'warn', text: `Failed to check: ${names.join(', ')}`, detail, href }] : [];
+}
+
+/** Returns the problems in any node's `/health`, except for the subjects that are already listed in detail. */
+function healthNeeds(listed: string[]): Need[] {
+  const { cluster, health, members } = sources();
+  const nodes = members?.data ?? [];
+  const reports = nodes.flatMap(({ name, health }) =>
+    (health?.problems ?? []).map((text) => ({ name, text })),
+  );
+  // Only the responding node's own `/health` reports the use of the admin token.
+  const texts = new Set([...reports.map(({ text }) => text), ...(health?.data?.problems ?? [])]);
+  const problems = [...texts].flatMap((text): Need[] => {
+    const [subject, ...rest] = text.split(': ');
+    const names = reports.filter((report) => report.text === text).map(({ name }) => name);
+    const where = names.length && names.length < nodes.length ? ` on ${names.join(', ')}` : '';
+    const need = { text: `Health check${where}: ${inWords(subject)}`, detail: asSentence(rest.join(': ')) };
+    return listed.includes(subject) ? [] : [{ ...need, tone: 'warn', href: to`/cluster` }];
+  });
+  const unready = nodes.flatMap(({ node_id, name, health, problem }): Need[] => {
+    const member = cluster?.data?.nodes.find((node) => node.node_id === node_id);
+    const href = to`/cluster/members/${node_id}`;
+    // A node that is down or has an alarm is already listed, and an older one can't report its health.
+    if (!member?.reachable || member.alarms.length || connection.uncertain) return [];
+    if (health?.reason) return [{ tone: 'warn', text: `${name} is not ready`, detail: health.reason, href }];
+    if (health || cluster?.data?.upgrade) return [];
+    return [{ tone: 'warn', text: `The health of ${name} is unknown`, detail: problem, href }];
+  });
+  return [...unready, ...problems];
+}
+
 export function clusterNeeds(): Need[] {
-  const cluster = session.may('cluster:read') && read('/cluster', {}).data;
+  const cluster = sources().cluster?.data;
   if (!cluster) return [];
   const href = to`/cluster`;
   if (!cluster.cluster_id) return [{ tone: 'bad', text: 'This node is not part of a cluster yet', href }];
@@ -72,7 +143,7 @@ function sinkNeeds(): Need[] {
       text: `Sink ${sinkName(sink)} (${sink.org_id}) ${phrase}`,
       detail: [
         sink.dead_letters && counted(sink.dead_letters, 'dead letter'),
-        status?.reason ?? (status?.warnings ?? []).at(0),
+        readableResponse(status?.reason ?? status?.warnings?.at(0) ?? ''),
       ]
         .filter(Boolean)
         .join(' · '),
@@ -95,15 +166,13 @@ function completenessNeeds(): Need[] {
       href: formationPage(formation),
     }));
   const unknown = formations.filter(({ status }) => status === 'unknown');
-  if (unknown.length)
+  if (unknown.length && !connection.uncertain)
     needs.push({
       tone: 'warn',
       text: `The completeness of ${counted(unknown.length, 'formation')} is unknown`,
       detail: unknown.map(formationName).join(', '),
       href: formationPage(unknown[0]),
     });
-  if (source?.problem && !source.problem.needsUpgrade)
-    needs.push({ tone: 'warn', text: 'Failed to read the completeness of formations', href: to`/orgs` });
   if (source?.hasMore)
     needs.push({
       tone: 'warn',
@@ -114,7 +183,7 @@ function completenessNeeds(): Need[] {
 }
 
 function inboxNeeds(): Need[] {
-  const counts = session.maySomewhere('enrollment:read') && read('/enrollments/counts', {}).data;
+  const counts = sources().enrollments?.data;
   if (!counts || !counts.waiting) return [];
   const formations = counts.formations.filter(({ waiting }) => waiting);
   return [
@@ -129,11 +198,9 @@ function inboxNeeds(): Need[] {
 }
 
 function certificateNeeds(): Need[] {
-  if (!session.maySomewhere('certificate:read')) return [];
   const overdue =
-    read('/certificates', {}, { expiring_within_ms: 7 * DAY_MS }).data?.filter((certificate) =>
-      renewalIsOverdue(certificate, connection.now),
-    ) ?? [];
+    sources().certificates?.data?.filter((certificate) => renewalIsOverdue(certificate, connection.now)) ??
+    [];
   return [...Map.groupBy(overdue, formationName)].map(([detail, [first, ...others]]) => ({
     tone: 'warn',
     detail,
@@ -145,7 +212,7 @@ function certificateNeeds(): Need[] {
 }
 
 function backupNeeds(): Need[] {
-  const nodes = session.may('cluster:read') ? read('/cluster/backups', {}).data : undefined;
+  const nodes = sources().backups?.data;
   return (
     nodes?.flatMap(({ name, backups }): Need[] =>
       backups?.failure
@@ -165,7 +232,20 @@ function backupNeeds(): Need[] {
 
 /** Returns all issues, most severe first. */
 export function currentNeeds(): Need[] {
-  return [clusterNeeds, completenessNeeds, sinkNeeds, inboxNeeds, certificateNeeds, backupNeeds]
-    .flatMap((gather) => gather())
+  const details = { completeness: completenessNeeds(), sinks: sinkNeeds() };
+  const listed = Object.entries(details).flatMap(([subject, needs]) =>
+    needs.length || connection.uncertain ? [subject] : [],
+  );
+  return [
+    unknownNeeds(),
+    clusterNeeds(),
+    details.completeness,
+    details.sinks,
+    inboxNeeds(),
+    certificateNeeds(),
+    backupNeeds(),
+    healthNeeds(listed),
+  ]
+    .flat()
     .sort((one, other) => Number(other.tone === 'bad') - Number(one.tone === 'bad'));
 }

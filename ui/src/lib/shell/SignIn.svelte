@@ -10,6 +10,12 @@
   import Field from '$lib/forms/Field.svelte';
   import { preferences } from '$lib/preferences.svelte';
 
+  const WRONG_TOKEN = new Problem(
+    401,
+    'unauthenticated',
+    'This token is not valid. Check that you pasted all of it, or ask an administrator for a new one.',
+  );
+
   let token = $state('');
   let organization = $state(page.params.org_id ?? preferences.organization.value);
   let problem = $state.raw<Problem>();
@@ -28,7 +34,12 @@
   async function submit(event: SubmitEvent) {
     event.preventDefault();
     busy = true;
-    problem = await session.signIn(token.trim()).then(() => undefined, Problem.from);
+    // A header can't carry other characters, and no token has them.
+    const failure = /^[ -~]+$/.test(token.trim())
+      ? await session.signIn(token.trim()).then(() => undefined, Problem.from)
+      : WRONG_TOKEN;
+    // The gateway's advice about the Authorization header is for programs.
+    problem = failure?.status === 401 && /authorization/i.test(failure.message) ? WRONG_TOKEN : failure;
     busy = false;
   }
 </script>

@@ -9,6 +9,7 @@
   import Copy from '$lib/components/Copy.svelte';
   import Notice from '$lib/components/Notice.svelte';
   import Time from '$lib/components/Time.svelte';
+  import { readableResponse } from '$lib/sinks/letters';
   import { type Sink, sinkName, sinkState } from '$lib/sinks/states';
   import { asSentence } from '$lib/text/names';
   import { clockTime, isoTime } from '$lib/text/time';
@@ -34,7 +35,7 @@
     [
       `Sink ${sinkName(sink)} (${sink.org_id}/${sink.sink_id}) ${phrase}${since ? ` since ${isoTime(since)}` : ''}`,
       status.reason,
-      `${status.dead_letters} dead letters, ${status.behind_events} events behind`,
+      `${counted(status.dead_letters, 'dead letter')}, ${counted(status.behind_events, 'event')} behind`,
       status.advice,
       page.url.href,
     ]
@@ -48,7 +49,7 @@
     <strong>This sink {phrase}</strong>
     {#if since}since <Time at={since} />{/if}
   </p>
-  {#if status.reason}<p>{asSentence(status.reason)}</p>{/if}
+  {#if status.reason}<p>{asSentence(readableResponse(status.reason))}</p>{/if}
   {#if status.dead_letters}
     <p>
       {counted(status.dead_letters, 'event')} dead-lettered for {counted(

@@ -8,6 +8,28 @@ import { BYTE_UNITS, TIME_UNITS, exactQuantity } from '$lib/text/units';
 type SinkType = Schemas['SinkType'];
 type Setting = FieldSpec & { unit?: 'integer' | 'bytes' | 'milliseconds' };
 
+/** What the gateway uses for a setting that is omitted. */
+const DEFAULTS: Record<string, string | undefined> = {
+  'Webhook/format': 'plain',
+  'Webhook/batch_max': 'no batching',
+  'Kafka/brokers': "the gateway's own",
+  'Kafka/sasl': 'none',
+  'Kafka/compression': 'lz4',
+  'Kafka/envelope': 'plain',
+  'Nats/url': "the gateway's own",
+  'Redis/maxlen': 'no limit',
+  'Postgres/schema': 'peat',
+  'File/rotate_bytes': '256 MiB',
+  'File/rotate_ms': 'no limit',
+  attempts_max: '16, if other events are delivered',
+};
+
+/** Returns the value that applies if a field is empty, given the other fields. */
+export function defaultSetting(name: string, values: Values): string | undefined {
+  if (name === 'Webhook/requests_max') return values['Webhook/batch_max'] ? '4' : '16';
+  return DEFAULTS[name];
+}
+
 const CREDENTIALS = {
   bearer_token: { label: 'Bearer token' },
   headers: { label: 'Headers', kind: 'lines', hint: 'One “name: value” pair per line.' },
@@ -56,7 +78,7 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
           name: 'format',
           label: 'Format',
           advanced: true,
-          choices: [['', 'default'], 'plain', 'cloudevents', 'cloudevents_binary'],
+          choices: [['', 'default (plain)'], 'plain', 'cloudevents', 'cloudevents_binary'],
         },
         limit('batch_max', 'Max events per batch'),
         limit('requests_max', 'Max in-flight requests'),
@@ -92,14 +114,14 @@ const KINDS: Record<string, { settings: Setting[]; credentials: (keyof typeof CR
         {
           name: 'compression',
           label: 'Compression',
-          choices: [['', 'default'], 'none', 'gzip', 'snappy', 'lz4'],
+          choices: [['', 'default (lz4)'], 'none', 'gzip', 'snappy', 'lz4'],
           advanced: true,
           half: true,
         },
         {
           name: 'envelope',
           label: 'Envelope',
-          choices: [['', 'default'], 'plain', 'debezium'],
+          choices: [['', 'default (plain)'], 'plain', 'debezium'],
           advanced: true,
           half: true,
         },

@@ -4,7 +4,7 @@ import type { Act } from '$lib/forms/acts.svelte';
 import { REASON } from '$lib/forms/fields';
 import { type Sink, sinkName } from '$lib/sinks/states';
 import { commandLine, curlLine } from '$lib/text/shell';
-import { counted } from '$lib/text/units';
+import { amount, counted } from '$lib/text/units';
 
 type Which = Schemas['Choice'];
 
@@ -24,12 +24,38 @@ function command(verb: 'redrive' | 'discard', sink: Sink, which: Which, reason?:
   });
 }
 
+const ESCAPES: Record<string, string> = { n: '\n', r: '', t: '\t' };
+
+/** Undoes the quoting of a webhook's response body in a message. Control characters stay escaped. */
+export function readableResponse(message: string): string {
+  return message.replace(/(returned \d{3}[^"]*?): "((?:[^"\\]|\\.)*)"?/, (_, status, body: string) => {
+    const text = body.replace(/\\(["'\\nrt])/g, (_, escaped) => ESCAPES[escaped] ?? escaped).trim();
+    return text ? `${status}: ${text}` : status;
+  });
+}
+
+/** Returns text from a displayed response as the gateway stores it, to filter by it. */
+export function storedResponse(sink: Sink | undefined, text: string): string {
+  return sink && 'Webhook' in sink.sink_type ? text.replace(/["\\]/g, '\\$&') : text;
+}
+
+/** Describes a redrive. The gateway counts only rejected events, but it also delivers those that they block. */
+function redriveSummary(rejected: number, selected: number): string {
+  const blocked = Math.max(0, selected - rejected);
+  const parts = blocked ? ` (${amount(rejected)} rejected, ${amount(blocked)} queued behind others)` : '';
+  return counted(rejected + blocked, 'dead letter') + parts;
+}
+
+async function countLetters(sink: Sink, which: Which): Promise<number> {
+  return (await send('post', DISCARD, sink, { body: { which, reason: 'dry run', dry_run: true } })).letters;
+}
+
 /** Returns a destination's error response with its headers. Nodes with an older build omit the headers. */
 export function answerText({ answer, answer_headers = [] }: Schemas['OpenedLetterView']): string {
   const headers = answer_headers.map(
     ({ name, value }) => `${name}: ${value ?? '(not stored: may contain a secret)'}`,
   );
-  return [answer, '', ...headers].join('\n').trim();
+  return [readableResponse(answer), '', ...headers].join('\n').trim();
 }
 
 export function redriveLetters(sink: Sink, which: Which, label: string): Act {
@@ -42,15 +68,16 @@ export function redriveLetters(sink: Sink, which: Which, label: string): Act {
       submit: 'Redrive',
       text: "Each document's events stay in order. Events that are rejected again are dead-lettered again.",
       command: () => command('redrive', sink, which),
-      preview: () =>
-        send('post', REDRIVE, sink, { body: { which, dry_run: true } }).then(
-          ({ letters }) =>
-            `${counted(letters, 'rejected event')} will be redelivered, followed by any events blocked behind them.`,
-        ),
+      async preview() {
+        const { letters } = await send('post', REDRIVE, sink, { body: { which, dry_run: true } });
+        const summary = redriveSummary(letters, await countLetters(sink, which));
+        return `${summary} will be redelivered, as will any that match by the time you confirm.`;
+      },
     },
     async run() {
+      const selected = await countLetters(sink, which);
       const { letters } = await send('post', REDRIVE, sink, { body: { which } });
-      return { message: `Redriving ${counted(letters, 'rejected event')}.` };
+      return { message: `Redriving ${redriveSummary(letters, selected)}.` };
     },
   };
 }
@@ -67,10 +94,8 @@ export function discardLetters(sink: Sink, which: Which, label: string): Act {
       typed: which.sequences ? undefined : sinkName(sink),
       fields: [{ ...REASON, required: true }],
       command: (form) => command('discard', sink, which, form.text('reason')),
-      preview: () =>
-        send('post', DISCARD, sink, { body: { which, reason: 'dry run', dry_run: true } }).then(
-          ({ letters }) => `${counted(letters, 'event')} will never be delivered to this sink.`,
-        ),
+      preview: async () =>
+        `${counted(await countLetters(sink, which), 'event')} will never be delivered to this sink.`,
     },
     async run(form) {
       const { letters } = await send('post', DISCARD, sink, { body: { which, reason: form.text('reason') } });

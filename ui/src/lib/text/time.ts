@@ -8,7 +8,7 @@ const DAY = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short', t
 const DAY_AND_YEAR = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeZone: 'UTC' });
 
 const inUtc = () => preferences.zone.value === 'utc';
-const offsetMinutes = (at: number) => (inUtc() ? 0 : -new Date(at).getTimezoneOffset());
+export const offsetMinutes = (at: number) => (inUtc() ? 0 : -new Date(at).getTimezoneOffset());
 
 export function zoneName(at = Date.now()): string {
   const offset = offsetMinutes(at);

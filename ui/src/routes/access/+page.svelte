@@ -3,6 +3,7 @@
   import { accessScope, scopeName } from '$lib/access/scope';
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
   import { urlOf } from '$lib/api/routes';
   import Name from '$lib/components/Name.svelte';
   import Notice from '$lib/components/Notice.svelte';
@@ -24,7 +25,8 @@
 <Part title="People and groups" offers={[grantRole(toValues(scope))]}>
   <Table
     label="Roles granted"
-    source={read('/access/bindings', {}, scope)}
+    listing={{ noun: 'role binding', sorts: { Subject: 'name', Role: 'role' } }}
+    source={read('/access/bindings', {}, { ...scope, ...listQuery() })}
     key={({ binding_id }) => binding_id}
     columns={['Subject', 'Role', 'Scope', 'Granted by', 'Granted', '']}
     empty="No roles granted yet."

@@ -24,7 +24,7 @@
       ['Nodes', to`/cluster`, 'cluster:read'],
       ['Backups', to`/cluster/backups`, 'cluster:read'],
       ['Keys', to`/cluster/keys`, 'keys:read'],
-      ['History', to`/cluster/audit`, 'cluster-audit:read'],
+      ['Audit log', to`/cluster/audit`, 'cluster-audit:read'],
     ]}
   />
 {/if}

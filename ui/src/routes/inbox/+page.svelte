@@ -2,6 +2,7 @@
   import { SvelteSet } from 'svelte/reactivity';
   import { param, to } from '$lib/address';
   import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
   import Filter from '$lib/components/Filter.svelte';
   import Heading from '$lib/components/Heading.svelte';
   import Id from '$lib/components/Id.svelte';
@@ -25,7 +26,9 @@
 
   const denied = $derived(param('state') === 'denied');
   const [org_id, app_id] = $derived(param('formation').split('/'));
-  const source = $derived(read('/enrollments', {}, { state: denied ? 'denied' : 'waiting', org_id, app_id }));
+  const source = $derived(
+    read('/enrollments', {}, { state: denied ? 'denied' : 'waiting', org_id, app_id, ...listQuery() }),
+  );
   const applicants = $derived(source.data ?? []);
   const counts = $derived(read('/enrollments/counts', {}).data);
   const formations = $derived(counts?.formations.map(formationName) ?? []);
@@ -68,18 +71,17 @@
     [`Denied ${counts?.denied || ''}`, '?state=denied'],
   ]}
 />
-{#if formations.length}
-  <div class="row filters">
-    <Filter name="formation" label="Formation" choices={[['', 'all'], ...formations]} />
-    <span class="grow wide-only"></span>
+{#if !denied && applicants.length}
+  <div class="row">
+    <ActButton act={tickListed} />
     {#if chosen.length}
       <ActButton act={approveDevices(chosen)} primary /><ActButton act={denyDevices(chosen)} />
     {/if}
-    {#if !denied && applicants.length}<ActButton act={tickListed} />{/if}
   </div>
 {/if}
 <Table
   label="Devices"
+  listing={{ noun: 'device', sorts: { Device: 'node_id', Requested: 'requested_at', Source: 'source' } }}
   {source}
   key={applicantKey}
   filters={['formation']}
@@ -88,6 +90,11 @@
     ? 'No denied devices.'
     : `No devices are waiting. Requests appear here for formations with the strict policy: ${formations.join(', ') || 'none'}.`}
 >
+  {#snippet controls()}<Filter
+      name="formation"
+      label="Formation"
+      choices={[['', 'all'], ...formations]}
+    />{/snippet}
   {#snippet cells(applicant)}
     {const key = $derived(applicantKey(applicant))}
     {const warnings = $derived(applicantWarnings(applicant, applicants))}

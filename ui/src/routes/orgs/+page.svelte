@@ -1,5 +1,6 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
   import Heading from '$lib/components/Heading.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
   import OrganizationTable from '$lib/organizations/OrganizationTable.svelte';
@@ -9,4 +10,7 @@
 <Heading title="Organizations" about="Each has its own formations, sinks, quotas and audit log.">
   <ActButton act={createOrganization()} primary />
 </Heading>
-<OrganizationTable source={read('/orgs', {})} />
+<OrganizationTable
+  source={read('/orgs', {}, listQuery())}
+  listing={{ noun: 'organization', sorts: { Organization: 'org_id' } }}
+/>

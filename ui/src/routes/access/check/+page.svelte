@@ -1,6 +1,8 @@
 <script lang="ts">
   import { grantRole } from '$lib/access/acts';
   import { SCOPE_FIELDS, accessScope, providerField, rolesByPower } from '$lib/access/scope';
+  import { to } from '$lib/address';
+  import { read } from '$lib/api/cache';
   import { send } from '$lib/api/client';
   import Notice from '$lib/components/Notice.svelte';
   import Part from '$lib/components/Part.svelte';
@@ -43,6 +45,13 @@
 </script>
 
 <Part title="Check access">
+  {#if read('/session/methods', {}, { org_id: values.org_id }).data?.providers.length === 0}
+    <Notice tone="off">
+      This checks the access of people who sign in through an identity provider, and there is none yet.
+      <a href={to`/access/idps`}>Add an identity provider</a>
+      first.
+    </Notice>
+  {/if}
   <Question {fields} bind:values ask={check}>
     {#snippet children(answer)}
       {const fitting = $derived(roles.filter(({ role }) => answer.roles.includes(role)))}

@@ -2,6 +2,7 @@
   import { createApiToken, revokeApiToken, rotateApiToken } from '$lib/access/acts';
   import { accessScope, scopeName } from '$lib/access/scope';
   import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
   import Name from '$lib/components/Name.svelte';
   import Part from '$lib/components/Part.svelte';
   import Table from '$lib/components/Table.svelte';
@@ -12,7 +13,11 @@
 <Part title="API tokens" offers={[createApiToken(accessScope())]}>
   <Table
     label="API tokens"
-    source={read('/access/tokens', {}, accessScope())}
+    listing={{
+      noun: 'API token',
+      sorts: { Token: 'name', Role: 'role', 'Last used': 'last_used_at', Expires: 'expires_at' },
+    }}
+    source={read('/access/tokens', {}, { ...accessScope(), ...listQuery() })}
     key={({ api_token_id }) => api_token_id}
     columns={['Token', 'Role', 'Scope', 'Networks', 'Last used', 'Expires', '']}
     empty="No API tokens yet. Give each script its own token, with the least privileged role that it needs."

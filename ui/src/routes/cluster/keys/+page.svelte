@@ -17,7 +17,8 @@
       <Notice tone="bad">
         <p>{asSentence(problem)}</p>
         <p>
-          Running meshes and sinks continue. Operations that encrypt a new secret wait for the key provider.
+          Running formations and sinks continue. Operations that encrypt a new secret wait for the key
+          provider.
         </p>
       </Notice>
     {/each}

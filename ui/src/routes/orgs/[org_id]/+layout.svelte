@@ -34,7 +34,7 @@
           ['Identity providers', `${base}/idps`, 'idp:read'],
           ['Admission rules', `${base}/policy-rules`, 'policy-rule:read'],
           ['Approvals', `${base}/approvals`],
-          ['History', `${base}/audit`, 'audit:read'],
+          ['Audit log', `${base}/audit`, 'audit:read'],
         ]}
       />
       {@render content()}

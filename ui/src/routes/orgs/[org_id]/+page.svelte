@@ -1,12 +1,15 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
+  import { listQuery } from '$lib/api/listing';
   import Figure from '$lib/components/Figure.svelte';
   import Loaded from '$lib/components/Loaded.svelte';
   import Name from '$lib/components/Name.svelte';
   import Part from '$lib/components/Part.svelte';
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
+  import { orUnknown } from '$lib/components/tone';
   import { createFormation, formationPage } from '$lib/formations/acts';
+  import DocumentHistory from '$lib/organizations/DocumentHistory.svelte';
   import FlowCharts from '$lib/overview/FlowCharts.svelte';
   import { commandLine } from '$lib/text/shell';
   import { amount, byteSize } from '$lib/text/units';
@@ -18,9 +21,17 @@
 <Part title="Formations" offers={[createFormation(params)]}>
   <Table
     label="Formations"
-    source={read('/orgs/{org_id}/formations', params)}
+    listing={{
+      noun: 'formation',
+      sorts: { Formation: 'app_id', State: 'status', Policy: 'enrollment_policy', Documents: 'documents' },
+      shows: [
+        ['status:active', 'active'],
+        ['status:suspended', 'suspended'],
+      ],
+    }}
+    source={read('/orgs/{org_id}/formations', params, listQuery())}
     key={({ app_id }) => app_id}
-    columns={['Formation', 'State', 'Policy', 'Mesh', 'Connected', 'Devices', 'Documents']}
+    columns={['Formation', 'State', 'Policy', 'Mesh ID', 'Connected', 'Devices', 'Documents']}
     numeric={['Connected', 'Devices', 'Documents']}
     empty="No formations yet. A formation is one mesh of devices."
     command={commandLine('formation create', ['field'], { org: params.org_id })}
@@ -28,7 +39,11 @@
     {#snippet cells(formation)}
       {const use = $derived(usage.data?.by_formation.find(({ app_id }) => app_id === formation.app_id))}
       <td><a href={formationPage(formation)}><Name text={formation.app_id} /></a></td>
-      <td><State tone={formation.status === 'active' ? 'well' : 'off'} text={formation.status} /></td>
+      <td>
+        <State
+          {...orUnknown({ tone: formation.status === 'active' ? 'well' : 'off', text: formation.status })}
+        />
+      </td>
       <td>{formation.enrollment_policy.toLowerCase()}</td>
       <td><code>{formation.mesh_id}</code></td>
       <td>{use && amount(use.connected)}</td>
@@ -50,3 +65,4 @@
     {/snippet}
   </Loaded>
 </Part>
+<DocumentHistory org_id={params.org_id} />

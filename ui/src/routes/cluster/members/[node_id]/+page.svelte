@@ -52,7 +52,7 @@
           <Figure label="Applied index" used={node.applied_index} /><Figure
             label="Replication lag"
             used={node.lag ?? undefined}
-            note="entries"
+            note={node.lag === 1 ? 'entry' : 'entries'}
           /><Figure label="Uptime" used={vitals?.uptime_ms} format={duration} /><Figure
             label="Disk"
             used={vitals ? vitals.disk_total_bytes - vitals.disk_free_bytes : undefined}

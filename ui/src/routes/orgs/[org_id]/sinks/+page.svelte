@@ -2,6 +2,7 @@
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
   import { flow } from '$lib/api/flow.svelte';
+  import { listQuery } from '$lib/api/listing';
   import Name from '$lib/components/Name.svelte';
   import Part from '$lib/components/Part.svelte';
   import State from '$lib/components/State.svelte';
@@ -19,7 +20,15 @@
 <Part title="Sinks" offers={[createSink(params)]}>
   <Table
     label="Sinks"
-    source={read('/orgs/{org_id}/sinks', params)}
+    listing={{
+      noun: 'sink',
+      sorts: { Sink: 'name' },
+      shows: [
+        ['enabled:true', 'enabled'],
+        ['enabled:false', 'disabled'],
+      ],
+    }}
+    source={read('/orgs/{org_id}/sinks', params, listQuery())}
     key={({ sink_id }) => sink_id}
     columns={['Sink', 'State', 'Destination', 'Lag', 'Dead letters']}
     numeric={['Lag', 'Dead letters']}

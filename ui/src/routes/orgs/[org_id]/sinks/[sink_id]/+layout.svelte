@@ -2,11 +2,8 @@
   import { to } from '$lib/address';
   import { read } from '$lib/api/cache';
   import { connection } from '$lib/api/connection.svelte';
-  import { flow } from '$lib/api/flow.svelte';
-  import { deliveryRate } from '$lib/api/series';
   import Gone from '$lib/audit/Gone.svelte';
   import Jobs from '$lib/cluster/Jobs.svelte';
-  import Chart from '$lib/components/Chart.svelte';
   import Heading from '$lib/components/Heading.svelte';
   import Loaded from '$lib/components/Loaded.svelte';
   import Notice from '$lib/components/Notice.svelte';
@@ -14,6 +11,7 @@
   import Tabs from '$lib/components/Tabs.svelte';
   import Time from '$lib/components/Time.svelte';
   import ActButton from '$lib/forms/ActButton.svelte';
+  import FlowCharts from '$lib/overview/FlowCharts.svelte';
   import Cause from '$lib/sinks/Cause.svelte';
   import { changeSink, testSink, toggleSink } from '$lib/sinks/acts';
   import { destinationSummary } from '$lib/sinks/destination';
@@ -59,28 +57,26 @@
     {/if}
     <Jobs kind="redrive" title="Redrive" {org_id} {sink_id} />
     <Jobs kind="verify_sink" title="Verification" {org_id} {sink_id} />
-    <div class="columns">
-      <dl class="panel">
-        <dt>State</dt>
-        <dd>
-          {#if status}
-            {const { tone, label } = $derived(sinkState(status.state, warnings.length))}
-            <State {tone} text={label} />
-          {/if}
-        </dd>
-        <dt>Offset</dt>
-        <dd>{cursor && amount(cursor.acknowledged)}</dd>
-        <dt>Journal head</dt>
-        <dd>{cursor && amount(cursor.head)}</dd>
-        <dt>Lag</dt>
-        <dd>
-          {cursor && counted(cursor.lag, 'event')}{status?.behind_seconds
-            ? `, ${duration(status.behind_seconds * 1000)}`
-            : ''}
-        </dd>
-      </dl>
-      <Chart label="delivered" samples={flow.series(deliveryRate(sink_id), org_id)} />
-    </div>
+    <dl class="panel">
+      <dt>State</dt>
+      <dd>
+        {#if status}
+          {const { tone, label } = $derived(sinkState(status.state, warnings.length))}
+          <State {tone} text={label} />
+        {/if}
+      </dd>
+      <dt>Offset</dt>
+      <dd>{cursor && amount(cursor.acknowledged)}</dd>
+      <dt>Journal head</dt>
+      <dd>{cursor && amount(cursor.head)}</dd>
+      <dt>Lag</dt>
+      <dd>
+        {cursor && counted(cursor.lag, 'event')}{status?.behind_seconds
+          ? `, ${duration(status.behind_seconds * 1000)}`
+          : ''}
+      </dd>
+    </dl>
+    <div class="charts"><FlowCharts org={org_id} sink={sink_id} /></div>
     <Tabs
       label="Sink"
       tabs={[
@@ -88,7 +84,7 @@
         ['Attempts', `${base}/attempts`],
         ...(isReadable(sink) ? [['Verification', `${base}/verify`] satisfies [string, string]] : []),
         ['Settings', `${base}/settings`],
-        ['History', `${base}/history`, 'audit:read'],
+        ['Audit log', `${base}/history`, 'audit:read'],
       ]}
     />
     {@render content()}
@@ -97,10 +93,16 @@
 </Loaded>
 
 <style>
-  .columns {
-    gap: 12px;
+  /* Stacked, the charts would push the tabs off the screen. */
+  .charts {
+    @media (width < 1080px) {
+      order: 1;
+    }
   }
   dl {
+    @media (width >= 1080px) {
+      grid-template-columns: repeat(4, auto 1fr);
+    }
     font-variant-numeric: tabular-nums;
   }
 </style>

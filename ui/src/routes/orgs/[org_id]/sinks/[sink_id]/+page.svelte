@@ -10,7 +10,13 @@
   import Time from '$lib/components/Time.svelte';
   import { documentPage } from '$lib/documents/address';
   import ActButton from '$lib/forms/ActButton.svelte';
-  import { answerText, discardLetters, redriveLetters } from '$lib/sinks/letters';
+  import {
+    answerText,
+    discardLetters,
+    readableResponse,
+    redriveLetters,
+    storedResponse,
+  } from '$lib/sinks/letters';
   import { prettyJson } from '$lib/text/json';
   import { shellWord } from '$lib/text/shell';
   import { amount, matches } from '$lib/text/units';
@@ -19,7 +25,7 @@
   const sink = $derived(read('/orgs/{org_id}/sinks/{sink_id}', params).data);
   const total = $derived(read('/orgs/{org_id}/sinks/{sink_id}/status', params).data?.dead_letters);
   const filter = $derived({
-    answer: param('answer') || undefined,
+    answer: storedResponse(sink, param('answer')) || undefined,
     document_id: param('document_id') || undefined,
     from: numberParam('from'),
   });
@@ -61,7 +67,7 @@
     <td><Time at={letter.set_aside_at} only="clock" /></td>
     <td>
       {#if letter.attempts}
-        <code>{letter.answer}</code>
+        <code>{readableResponse(letter.answer)}</code>
       {:else}
         <span class="quiet">blocked by an earlier event</span>
       {/if}

@@ -9,7 +9,7 @@
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
   import { documentPage } from '$lib/documents/address';
-  import { amount, byteSize, counted } from '$lib/text/units';
+  import { amount, byteSize, counted, matches } from '$lib/text/units';
 
   let { params, children } = $props();
   const filter = $derived({
@@ -25,6 +25,7 @@
   const source = $derived(
     read('/orgs/{org_id}/formations/{app_id}/documents', params, {
       ...filter,
+      ...pickParams('q'),
       order: param('order') ? 'newest' : 'key',
     }),
   );
@@ -32,7 +33,7 @@
 </script>
 
 <div class={['row filters', { aside: chosen }]}>
-  <Filter name="prefix" label="Key prefix" /><Filter
+  <Filter name="q" label="Search" /><Filter
     name="collection"
     label="Collection"
     choices={[['', 'all'], ...collections]}
@@ -55,7 +56,9 @@
     />
   {/if}
   <span class="grow wide-only"></span>
-  {#if matching}
+  {#if source.total !== undefined}
+    <p class="quiet">{matches(source.total, true)}</p>
+  {:else if matching}
     <p class="quiet">
       {counted(matching.documents, 'document')}, {byteSize(matching.bytes)}{matching.diverged
         ? `, ${amount(matching.diverged)} diverged`
@@ -70,7 +73,7 @@
       sliding={!!param('order')}
       {source}
       key={({ doc_id }) => doc_id}
-      filters={['collection', 'prefix', 'diverged']}
+      filters={['collection', 'prefix', 'q', 'diverged']}
       columns={['Document', 'Changed']}
       numeric={['Changed']}
       empty="No documents yet. Documents appear when a device connects and syncs them."
@@ -81,7 +84,7 @@
             href={urlOf(
               documentPage(params, doc_id),
               {},
-              pickParams('collection', 'prefix', 'diverged', 'order'),
+              pickParams('collection', 'prefix', 'q', 'diverged', 'order'),
             )}
             aria-current={doc_id === chosen || undefined}
           >

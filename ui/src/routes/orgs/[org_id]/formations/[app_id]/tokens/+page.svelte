@@ -1,6 +1,7 @@
 <script lang="ts">
   import { read } from '$lib/api/cache';
   import { connection } from '$lib/api/connection.svelte';
+  import { listQuery } from '$lib/api/listing';
   import Id from '$lib/components/Id.svelte';
   import Name from '$lib/components/Name.svelte';
   import Part from '$lib/components/Part.svelte';
@@ -22,7 +23,17 @@
 <Part title="Enrollment tokens" offers={[createToken(params)]}>
   <Table
     label="Tokens"
-    source={read('/orgs/{org_id}/formations/{app_id}/tokens', params)}
+    listing={{
+      noun: 'token',
+      sorts: { Token: 'label', State: 'state', 'Created by': 'created_by', Expires: 'expires_at' },
+      shows: [
+        ['state:valid', 'valid'],
+        ['state:used_up', 'used up'],
+        ['state:expired', 'expired'],
+        ['state:revoked', 'revoked'],
+      ],
+    }}
+    source={read('/orgs/{org_id}/formations/{app_id}/tokens', params, listQuery())}
     key={({ token_id }) => token_id}
     columns={['Token', 'State', 'Created by', 'Expires', 'Uses left', '']}
     numeric={['Uses left']}

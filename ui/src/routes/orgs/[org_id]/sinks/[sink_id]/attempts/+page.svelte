@@ -4,6 +4,7 @@
   import State from '$lib/components/State.svelte';
   import Table from '$lib/components/Table.svelte';
   import Time from '$lib/components/Time.svelte';
+  import { readableResponse } from '$lib/sinks/letters';
   import { amount, byteSize } from '$lib/text/units';
 
   let { params } = $props();
@@ -23,7 +24,7 @@
     <td>
       <State tone={attempt.delivered ? 'well' : 'warn'} text={attempt.delivered ? 'delivered' : 'failed'} />
     </td>
-    <td><code>{attempt.answer}</code></td>
+    <td><code>{readableResponse(attempt.answer)}</code></td>
     <td>{attempt.sequence ? amount(attempt.events) : 'test'}</td>
     <td>{amount(attempt.duration_ms)} ms</td>
   {/snippet}

@@ -5,7 +5,7 @@
   import Part from '$lib/components/Part.svelte';
   import Time from '$lib/components/Time.svelte';
   import { DELIVERY_FIELDS, deleteSink, seekSink, sinkValues } from '$lib/sinks/acts';
-  import { settingFields } from '$lib/sinks/destination';
+  import { defaultSetting, settingFields } from '$lib/sinks/destination';
   import { inWords } from '$lib/text/names';
 
   let { params } = $props();
@@ -28,12 +28,7 @@
               ? values[name]
                 ? 'yes'
                 : 'no'
-              : values[name] ||
-                (name.includes('/') || name === 'attempts_max'
-                  ? 'default'
-                  : placeholder === 'none'
-                    ? 'none'
-                    : 'all')}
+              : values[name] || defaultSetting(name, values) || (placeholder === 'none' ? 'none' : 'all')}
           </dd>
         {/each}
         <dt>Credentials</dt>
