@@ -16,6 +16,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use automerge::sync::Message;
 use automerge::{Automerge, Change, ChangeHash};
+use peat_gateway_materialized::{DecodeError, SavedDocument};
 use thiserror::Error;
 
 use budget::DecodeBudget;
@@ -60,6 +61,15 @@ pub(crate) enum ChunkError {
     TooLarge(&'static str),
 }
 
+impl From<DecodeError> for ChunkError {
+    fn from(error: DecodeError) -> Self {
+        match error {
+            DecodeError::TooLarge(reason) => Self::TooLarge(reason),
+            _ => Self::Body(error.to_string()),
+        }
+    }
+}
+
 /// An Automerge chunk, split into its parts but not decoded.
 struct Chunk<'a> {
     kind: ChunkType,
@@ -71,12 +81,41 @@ struct Chunk<'a> {
 
 /// Returns the changes that a sync message carries.
 pub(crate) fn changes_of(message: &Message) -> Result<Vec<Change>, ChunkError> {
+    // A long history has its own limits, so a message may hold only one.
+    if let [only] = message.changes.iter().collect::<Vec<_>>()[..]
+        && let Some(changes) = long_history(only)?
+    {
+        return Ok(changes);
+    }
     let mut budget = DecodeBudget::default();
     let mut found = Vec::new();
     for blob in message.changes.iter() {
         found.extend(changes(blob, &mut budget)?);
     }
     Ok(found)
+}
+
+/// Returns the changes of a saved document that Automerge would be slow to load, in causal order; `None` for any other
+/// bytes.
+pub(crate) fn long_history(saved: &[u8]) -> Result<Option<Vec<Change>>, ChunkError> {
+    if heads(saved).is_none() {
+        return Ok(None);
+    }
+    let saved = SavedDocument::read(saved).ok().filter(SavedDocument::is_slow_to_load);
+    match saved.map(|saved| saved.changes()) {
+        None | Some(Err(DecodeError::Unsupported(_))) => Ok(None),
+        Some(changes) => Ok(Some(changes?)),
+    }
+}
+
+/// Returns changes as consecutive chunks.
+pub(crate) fn concatenated(changes: &[Change]) -> Vec<u8> {
+    changes.iter().map(Change::raw_bytes).collect::<Vec<_>>().concat()
+}
+
+/// Returns the size of [`concatenated`].
+pub(crate) fn total_bytes(changes: &[Change]) -> usize {
+    changes.iter().map(|change| change.raw_bytes().len()).sum()
 }
 
 /// Returns the changes in `blob` in order of appearance. A document chunk's changes are in causal order.

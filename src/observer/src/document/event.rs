@@ -2,14 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use automerge::{Automerge, Change, ChangeHash, Patch, ROOT, ReadDoc as _};
-use peat_gateway_cdc::unwrap::wrapping;
+use automerge::{Change, ChangeHash};
+use peat_gateway_cdc::unwrap::wrapping_of;
+use peat_gateway_materialized::State;
 use peat_gateway_mesh::{json, patches, value_wrapper};
 use peat_gateway_state::codec;
 use peat_gateway_state::command::{EventBody, NewEvent};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::{Divergence, Images, Wrapping};
 use sha2::{Digest, Sha256};
+
+use super::chunks;
 
 /// An event's overhead in a command, besides its bytes and patches: hashes, actor and framing.
 const EVENT_BYTES_FIXED: usize = 192;
@@ -29,36 +32,36 @@ impl Storage {
     const PEAT_NODE: Self = Self::Text(value_wrapper::KEY);
     const PEAT_PROTOCOL: Self = Self::Text(json::WRAPPING_KEY);
 
-    pub(crate) fn of(document: &Automerge) -> Self {
-        match value_wrapper::stored_in(document) {
+    pub(crate) fn of(document: &State) -> Self {
+        match document.stored_in() {
             Some(field) => Self::Text(field),
-            None if document.keys(ROOT).next().is_none() => Self::Empty,
+            None if document.is_empty() => Self::Empty,
             None => Self::Fields,
         }
     }
 }
 
 /// Returns the event of one Automerge change. `document` is the state after the change, and `before`
-/// describes the state before it.
+/// describes the state before it. The event lists only the dependencies for which `is_indexed` holds.
 pub(crate) fn of_change(
-    (before, document): (Storage, &Automerge),
+    (before, document): (Storage, &State),
     change: &Change,
-    patches: &[Patch],
+    mut patches: String,
+    is_indexed: impl Fn(&ChangeHash) -> bool,
 ) -> NewEvent {
     let after = Storage::of(document);
-    let mut patches = patches::of_change(document, change, patches);
     if before == Storage::PEAT_PROTOCOL && after != before {
-        patches = patches::replacing(&json::content_text(document), None, &patches);
+        patches = patches::replacing(&document.content_text(), None, &patches);
     }
     let wrapping = match (before, after) {
         (Storage::Empty | Storage::PEAT_NODE, Storage::PEAT_NODE) => Some(Wrapping::Wrapped),
         (Storage::PEAT_NODE, _) | (_, Storage::PEAT_NODE) => {
-            let (content, field) =
-                (value_wrapper::content_text(document), value_wrapper::stored_in(document));
+            let (content, field) = (document.unwrapped_text(), document.stored_in());
             Some(Wrapping::Changed(patches::replacing(&content, field, &patches).into_bytes()))
         }
         _ => None,
     };
+    let deps = change.deps().iter().filter(|dep| is_indexed(dep));
     NewEvent {
         change_hash: Hash32(change.hash().0),
         actor: change.actor_id().to_hex_string(),
@@ -66,16 +69,16 @@ pub(crate) fn of_change(
         wrapping,
         images: None,
         body: EventBody::Change {
-            deps: change.deps().iter().map(|dep| Hash32(dep.0)).collect(),
+            deps: deps.map(|dep| Hash32(dep.0)).collect(),
             bytes: change.raw_bytes().to_vec(),
         },
         too_deep: None,
     }
 }
 
-/// Returns a snapshot event. `hashes` lists the changes that the cluster may not know yet.
+/// Returns a snapshot event. `hashes` lists all of its changes.
 pub(crate) fn of_snapshot(
-    document: &Automerge,
+    document: &State,
     hash: Hash32,
     hashes: Vec<ChangeHash>,
     saved: Vec<u8>,
@@ -85,40 +88,45 @@ pub(crate) fn of_snapshot(
 }
 
 /// Returns the event of a whole document that consists of the committed changes and `added`.
-pub(crate) fn of_extension(document: &Automerge, hash: Hash32, added: &[Change]) -> NewEvent {
+pub(crate) fn of_extension(
+    document: &State,
+    hash: Hash32,
+    added: &[Change],
+    is_indexed: impl Fn(&ChangeHash) -> bool,
+) -> NewEvent {
     let hashes: BTreeSet<ChangeHash> = added.iter().map(Change::hash).collect();
-    let deps: BTreeSet<ChangeHash> =
-        added.iter().flat_map(Change::deps).filter(|dep| !hashes.contains(dep)).copied().collect();
+    let deps = added.iter().flat_map(Change::deps).copied();
+    let deps = deps.filter(|dep| !hashes.contains(dep) && is_indexed(dep)).collect();
     let all = |hashes: BTreeSet<ChangeHash>| hashes.iter().map(|hash| Hash32(hash.0)).collect();
     let body = EventBody::Extension {
         heads: heads(document),
         deps: all(deps),
         hashes: all(hashes),
-        changes: added.iter().flat_map(|change| change.raw_bytes()).copied().collect(),
+        changes: chunks::concatenated(added),
     };
     of_state(document, hash, body)
 }
 
-fn of_state(document: &Automerge, hash: Hash32, body: EventBody) -> NewEvent {
+fn of_state(document: &State, hash: Hash32, body: EventBody) -> NewEvent {
     NewEvent {
         change_hash: hash,
         actor: String::new(),
-        patches: json::content_text(document).into_bytes(),
+        patches: document.content_text().into_bytes(),
         body,
-        wrapping: wrapping(document),
+        wrapping: wrapping_of(document),
         images: None,
         too_deep: None,
     }
 }
 
-fn heads(document: &Automerge) -> Vec<Hash32> {
-    document.get_heads().iter().map(|head| Hash32(head.0)).collect()
+fn heads(document: &State) -> Vec<Hash32> {
+    document.heads().iter().map(|head| Hash32(head.0)).collect()
 }
 
 /// Returns the event that records which device holds which version. `content` is the content of the current
 /// version, `document`.
 pub(crate) fn of_versions(
-    (document, content): (&Automerge, String),
+    (document, content): (&State, String),
     hashes: Vec<Hash32>,
     divergence: Divergence,
     summary: String,
@@ -128,7 +136,7 @@ pub(crate) fn of_versions(
         actor: String::new(),
         patches: content.into_bytes(),
         body: EventBody::Versions { hashes, divergence, summary },
-        wrapping: wrapping(document),
+        wrapping: wrapping_of(document),
         images: None,
         too_deep: None,
     }
@@ -156,6 +164,11 @@ pub(crate) fn snapshot_hash(heads: &[ChangeHash]) -> Hash32 {
         hasher.update(head.0);
     }
     Hash32(hasher.finalize().into())
+}
+
+/// Returns the change hash for the snapshot of a version. `may_repeat` is set if it may already have had an event.
+pub(crate) fn version_hash(heads: &[ChangeHash], may_repeat: bool) -> Hash32 {
+    if may_repeat { unique_hash() } else { snapshot_hash(heads) }
 }
 
 /// Returns a unique change hash, for an event whose heads may match an earlier event's, such as a revert to

@@ -3,8 +3,7 @@
 //! An event's `before` is copied from the previous event's `after`, so the two can't disagree. An event that would
 //! become too large gets no images. It is still journaled, and such sinks catch up from a snapshot instead.
 
-use automerge::Automerge;
-use peat_gateway_mesh::{json, value_wrapper};
+use peat_gateway_materialized::State;
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use peat_gateway_state::record::{EventKind, Images, Splice};
 
@@ -28,7 +27,7 @@ pub(crate) enum ImageRecorder {
 
 impl ImageRecorder {
     /// Starts from a document's current content.
-    pub(crate) fn of(document: &Automerge) -> Self {
+    pub(crate) fn of(document: &State) -> Self {
         let Images { after, is_after_wrapped, .. } = after(document);
         Self::Content { text: after, is_wrapped: is_after_wrapped }
     }
@@ -82,10 +81,10 @@ impl ImageRecorder {
 }
 
 /// Returns the after image of a change that resulted in `document`.
-pub(crate) fn after(document: &Automerge) -> Images {
+pub(crate) fn after(document: &State) -> Images {
     Images {
-        after: json::content_text(document).into_bytes(),
-        is_after_wrapped: value_wrapper::text(document).is_some(),
+        after: document.content_text().into_bytes(),
+        is_after_wrapped: document.value_text().is_some(),
         ..Images::default()
     }
 }

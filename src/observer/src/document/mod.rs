@@ -2,7 +2,10 @@
 
 pub(super) mod chunks;
 pub(super) mod event;
+pub(super) mod graph;
 pub(super) mod images;
 pub(super) mod replica;
 pub(super) mod rule;
 pub(super) mod stored;
+pub(super) mod stored_history;
+pub(super) mod version;

@@ -1,20 +1,49 @@
 //! A document as stored in the committed state.
 
+use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::query;
 use peat_gateway_state::record::Divergence;
+use peat_gateway_state::space::{ReadError, Reader};
 
 /// A committed document.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredDocument {
-    /// The saved form, or empty if there is none.
+    /// The checkpoint, or else the saved form; empty if there is neither.
     pub base: Vec<u8>,
     /// Raw changes after the base, in document order. One event's changes may span several chunks.
     pub changes: Vec<Vec<u8>>,
     /// Whether a tombstone is its newest event.
     pub deleted: bool,
-    /// Position of its newest event.
-    pub document_sequence: u64,
     /// The recorded holders of the current version, and the alternatives if the document is diverged.
     pub versions: Divergence,
-    /// Total size of the base and the changes after it, in bytes.
+    /// Size of the stored history, in bytes.
     pub bytes: u64,
+}
+
+impl StoredDocument {
+    /// Reads what is needed to load a document's current state; `None` if nothing has been committed for it.
+    pub(crate) fn read(
+        view: &dyn Reader,
+        (org, app): (&OrgId, &AppId),
+        document: &DocumentKey,
+    ) -> Result<Option<Self>, ReadError> {
+        let Some(content) = query::document_state(view, org, app, document)? else {
+            return Ok(None);
+        };
+        let head = content.document;
+        let mut holder = head.holder;
+        // A document from before cluster version 8 has the sender in its change index.
+        if let (None, Some(newest)) = (holder, head.heads.first()) {
+            holder =
+                query::arrival(view, (org, app), document, newest)?.map(|arrival| arrival.sender);
+        }
+        let agreed = || Divergence { holders: Vec::from_iter(holder), alternatives: Vec::new() };
+        Ok(Some(Self {
+            base: content.base,
+            changes: content.changes.into_iter().map(|change| change.bytes).collect(),
+            deleted: head.deleted,
+            versions: head.divergence.unwrap_or_else(agreed),
+            bytes: head.bytes,
+        }))
+    }
 }

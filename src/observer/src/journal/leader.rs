@@ -6,15 +6,14 @@ use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
-use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
-use peat_gateway_state::record::{Divergence, Document, Peer, Revocation, Sink};
-use peat_gateway_state::space::{ReadError, Reader, Space};
-use peat_gateway_state::{Actor, Command, Outcome, keys, query};
+use peat_gateway_state::ids::{AppId, OrgId, PublicKey};
+use peat_gateway_state::record::{Peer, Revocation, Sink};
+use peat_gateway_state::space::{ReadError, Reader};
+use peat_gateway_state::{Actor, Command, Outcome, query};
 use tokio::time::Instant;
 
 use super::Journal;
 use super::admission_status::{self, AdmissionStatus};
-use crate::document::stored::StoredDocument;
 
 /// Maximum number of revoked keys per formation that are announced to devices. Each is a document in the
 /// mesh. Beyond this limit, a new formation should be created.
@@ -48,85 +47,12 @@ impl Journal for LeaderJournal {
         self.work.propose(command).await.map(|committed| committed.outcome)
     }
 
-    fn stored_document(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-    ) -> Result<Option<StoredDocument>, ReadError> {
-        let view = self.work.handle.local_view();
-        let Some(content) = query::document_content(&view, org, app, document)? else {
-            return Ok(None);
-        };
-        let head = &content.document;
-        let mut holder = head.holder;
-        // A document from before cluster version 8 has the sender in its change index.
-        if let (None, Some(newest)) = (holder, head.heads.first()) {
-            holder =
-                query::arrival(&view, (org, app), document, newest)?.map(|arrival| arrival.sender);
-        }
-        let agreed = || Divergence { holders: Vec::from_iter(holder), alternatives: Vec::new() };
-        Ok(Some(StoredDocument {
-            base: content.base,
-            changes: content.changes.into_iter().map(|change| change.bytes).collect(),
-            deleted: content.document.deleted,
-            document_sequence: content.document.document_sequence,
-            versions: content.document.divergence.unwrap_or_else(agreed),
-            bytes: content.document.bytes,
-        }))
-    }
-
-    fn change_hashes(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-    ) -> Result<Vec<Hash32>, ReadError> {
-        query::change_hashes(&self.work.handle.local_view(), org, app, document)
-    }
-
-    fn knows_changes(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-        hashes: &[Hash32],
-    ) -> Result<bool, ReadError> {
-        let view = self.work.handle.local_view();
-        for hash in hashes {
-            if !query::has_change(&view, org, app, document, hash)? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    fn document_head(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-    ) -> Result<Option<Document>, ReadError> {
-        query::document(&self.work.handle.local_view(), org, app, document)
-    }
-
-    fn scan_documents(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-        visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
-    ) -> Result<(), ReadError> {
-        query::scan_documents(&self.work.handle.local_view(), (org, app), "", None, visit)
+    fn view(&self) -> Box<dyn Reader + '_> {
+        Box::new(self.work.handle.local_view())
     }
 
     fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError> {
         query::device_name(&self.work.handle.local_view(), org, app, key)
-    }
-
-    fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError> {
-        let view = self.work.handle.local_view();
-        let row = view.get(Space::EventIndex, &keys::event_index(org, app, event_id))?;
-        Ok(row.is_some())
     }
 
     fn stored_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError> {

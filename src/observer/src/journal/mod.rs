@@ -3,8 +3,10 @@
 pub(super) mod admission_status;
 pub(super) mod compaction;
 pub(super) mod leader;
+mod maintenance;
 pub(super) mod pipeline;
 pub(super) mod proposer;
+pub(super) mod retention;
 
 use std::future::Future;
 
@@ -13,8 +15,8 @@ use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::command::Fence;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use peat_gateway_state::record::{Document, Peer, Revocation};
-use peat_gateway_state::space::ReadError;
-use peat_gateway_state::{Actor, Command, Outcome};
+use peat_gateway_state::space::{ReadError, Reader, Space};
+use peat_gateway_state::{Actor, Command, Outcome, keys, query};
 use tokio::time::Instant;
 
 use crate::document::stored::StoredDocument;
@@ -44,21 +46,18 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         command: Command,
     ) -> impl Future<Output = Result<Outcome, ProposeError>> + Send;
 
-    /// Reads a document. Returns `None` if nothing has been committed for it.
+    /// Returns a consistent view of the committed state.
+    fn view(&self) -> Box<dyn Reader + '_>;
+
+    /// Reads a document's current state. Returns `None` if nothing has been committed for it.
     fn stored_document(
         &self,
         org: &OrgId,
         app: &AppId,
         document: &DocumentKey,
-    ) -> Result<Option<StoredDocument>, ReadError>;
-
-    /// Returns the hashes of all changes of a document that were ever committed, replaced histories included.
-    fn change_hashes(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-    ) -> Result<Vec<Hash32>, ReadError>;
+    ) -> Result<Option<StoredDocument>, ReadError> {
+        StoredDocument::read(&*self.view(), (org, app), document)
+    }
 
     /// Reads a document's head record.
     fn document_head(
@@ -66,7 +65,9 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         org: &OrgId,
         app: &AppId,
         document: &DocumentKey,
-    ) -> Result<Option<Document>, ReadError>;
+    ) -> Result<Option<Document>, ReadError> {
+        query::document(&*self.view(), org, app, document)
+    }
 
     /// Visits the head records of a formation's documents, until `visit` returns `false`.
     fn scan_documents(
@@ -74,22 +75,17 @@ pub(crate) trait Journal: Clone + Send + Sync + 'static {
         org: &OrgId,
         app: &AppId,
         visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
-    ) -> Result<(), ReadError>;
+    ) -> Result<(), ReadError> {
+        query::scan_documents(&*self.view(), (org, app), "", None, visit)
+    }
 
     /// Returns the name of a device, as events show it.
     fn device_name(&self, org: &OrgId, app: &AppId, key: &PublicKey) -> Result<String, ReadError>;
 
-    /// Returns whether all these changes of a document were ever committed.
-    fn knows_changes(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-        hashes: &[Hash32],
-    ) -> Result<bool, ReadError>;
-
-    /// Whether a snapshot or tombstone with this event ID is committed.
-    fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError>;
+    /// Whether a tombstone with this event ID is committed.
+    fn knows_event(&self, org: &OrgId, app: &AppId, event_id: &Hash32) -> Result<bool, ReadError> {
+        self.view().has(Space::EventIndex, &keys::event_index(org, app, event_id))
+    }
 
     /// Returns the formation's previously seen devices.
     fn stored_peers(&self, org: &OrgId, app: &AppId) -> Result<Vec<Peer>, ReadError>;

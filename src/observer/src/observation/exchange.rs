@@ -36,7 +36,9 @@ use automerge::sync::{ChunkList, Have, Message, MessageVersion};
 use automerge::{Change, ChangeHash};
 
 use super::orphan_budget::{OrphanBudget, Reservation};
-use crate::document::replica::{ApplyError, Replica, causal_order};
+use super::search::Search;
+use crate::document::graph;
+use crate::document::replica::Replica;
 
 /// After this many consecutive replies without progress, the next reply makes the device restart the sync.
 const STALLED_REPLIES_BEFORE_RESET: u32 = 2;
@@ -97,6 +99,8 @@ pub(super) struct Exchange {
     requested: Vec<ChangeHash>,
     requested_at: Option<Instant>,
     stalled_replies: u32,
+    /// Boxed, because few exchanges have one.
+    search: Option<Box<Search>>,
     /// Whether the device was probed with this document, in which case its response needs no reply.
     is_probed: bool,
     /// Whether the next report is the response to a recheck.
@@ -114,6 +118,7 @@ impl Exchange {
             requested: Vec::new(),
             requested_at: None,
             stalled_replies: 0,
+            search: None,
             is_probed: false,
             is_rechecked: false,
         }
@@ -133,29 +138,42 @@ impl Exchange {
         }
     }
 
-    /// Builds the device's version from the replica and the orphaned changes. Returns `None` if a change is
-    /// still missing.
+    /// Returns the held changes that a version builds on, and its orphaned changes in causal order. Returns `None` if
+    /// a change is still missing.
     pub(super) fn assemble(
         &self,
         replica: &Replica,
         heads: &[ChangeHash],
-    ) -> Option<Result<Replica, ApplyError>> {
-        let (mut base, mut changes) = (Vec::new(), Vec::new());
-        let (mut visited, mut path) = (BTreeSet::new(), heads.to_vec());
-        while let Some(hash) = path.pop() {
-            if !visited.insert(hash) {
-                continue;
-            }
-            if replica.holds(&hash) {
-                base.push(hash);
-            } else {
-                let change = &self.orphans.get(&hash)?.change;
-                path.extend(change.deps());
-                changes.push(change.clone());
-            }
+    ) -> Option<(Vec<ChangeHash>, Vec<Change>)> {
+        let orphan = |hash: &ChangeHash| self.orphans.get(hash).map(|orphan| &orphan.change);
+        graph::since_base(heads, |hash| replica.holds(hash), orphan)
+    }
+
+    /// Returns the hashes that the device announced earlier and that the gateway has.
+    pub(super) fn shared(&self) -> &[ChangeHash] {
+        &self.shared
+    }
+
+    /// Makes the next request ask for the device's whole history.
+    pub(super) fn require_history(&mut self) {
+        self.search.get_or_insert_default().require_history();
+    }
+
+    /// Moves the search on if the announcement rejects its guess. See [`Search::process_reset`].
+    pub(super) fn advance_search<E>(
+        &mut self,
+        announcement: &Announcement,
+        now: Instant,
+        read_earlier: impl FnOnce() -> Result<Vec<Vec<ChangeHash>>, E>,
+    ) -> Result<(), E> {
+        if let Some(search) = &mut self.search
+            && announcement.is_reset()
+            && search.process_reset(&announcement.heads, now, read_earlier)?
+        {
+            // The next request differs, so the exchange hasn't stalled.
+            self.requested.clear();
         }
-        let (ordered, _) = causal_order(changes, |hash| replica.holds(hash));
-        Some(replica.branch(&base, ordered))
+        Ok(())
     }
 
     /// Whether this link waits for the ancestors of `hash`.
@@ -180,6 +198,10 @@ impl Exchange {
             return Self::probe();
         }
         self.is_probed = true;
+        if replica.is_partial() {
+            // The device's response continues the search.
+            return Self::probe();
+        }
         // A device responds to empty heads with its own heads. The filter lists all known changes, so that
         // none is sent again.
         let have = vec![replica.filter_since(&[], Some(replica.replaced()))];
@@ -217,7 +239,19 @@ impl Exchange {
         if needs.hashes.is_empty() {
             return self.confirm(replica, announcement, now);
         }
+        // As in Automerge, a device needs no filter if ancestors are requested by hash.
+        let only_heads =
+            needs.hashes.iter().all(|hash| announcement.heads.binary_search(hash).is_ok());
         let mut restart = needs.replaced;
+        if !only_heads && replica.is_trimmed() {
+            restart |= self.search.get_or_insert_default().count_ancestor_request();
+        }
+        if let Some(search) = self.search.as_mut().filter(|search| search.needs_history()) {
+            let is_due = search.try_request_history(now);
+            self.requested.clone_from(&needs.hashes);
+            self.last_reply = None;
+            return is_due.then(|| message(Vec::new(), needs.hashes, vec![Have::default()]));
+        }
         if announcement.new_changes == 0 && self.requested == needs.hashes {
             self.stalled_replies += 1;
         } else {
@@ -234,17 +268,18 @@ impl Exchange {
         self.requested.clone_from(&needs.hashes);
         self.requested_at = Some(now);
         self.last_reply = None;
-        if restart {
-            // Empty heads make the device reset its record of the changes that it has sent.
-            let known = (!needs.replaced).then_some(replica.replaced());
-            let have = replica.filter_since(&[], known);
-            return Some(message(Vec::new(), needs.hashes, vec![have]));
+        if !restart && !only_heads {
+            return Some(message(self.shared.clone(), needs.hashes, Vec::new()));
         }
-        // As in Automerge, a device needs no filter if ancestors are requested by hash.
-        let only_heads =
-            needs.hashes.iter().all(|hash| announcement.heads.binary_search(hash).is_ok());
-        let have = if only_heads { vec![self.have(replica)] } else { Vec::new() };
-        Some(message(self.shared.clone(), needs.hashes, have))
+        let mut since = if restart { Vec::new() } else { self.held_shared(replica) };
+        if since.is_empty() && replica.is_partial() {
+            let search = self.search.get_or_insert_default();
+            since = search.guess(replica.heads(), &announcement.heads, now);
+        }
+        let have = replica.filter_since(&since, (!needs.replaced).then_some(replica.replaced()));
+        // Empty heads make the device reset its record of the changes that it has sent.
+        let heads = if restart { Vec::new() } else { self.shared.clone() };
+        Some(message(heads, needs.hashes, vec![have]))
     }
 
     /// Updates the shared heads from the device's announcement.
@@ -275,6 +310,7 @@ impl Exchange {
         self.requested = Vec::new();
         self.stalled_replies = 0;
         self.orphans = HashMap::new();
+        self.search = None;
         let is_probed = std::mem::take(&mut self.is_probed);
         let is_rechecked = std::mem::take(&mut self.is_rechecked);
         let previous = self.last_reply.take();
@@ -299,11 +335,16 @@ impl Exchange {
         Some(parking(self.shared.clone()))
     }
 
+    /// Returns the summary for a device whose heads are all known.
     fn have(&self, replica: &Replica) -> Have {
-        // The ancestors of a head are known only if the replica holds that head.
-        let since: Vec<ChangeHash> =
-            self.shared.iter().filter(|hash| replica.holds(hash)).copied().collect();
-        replica.filter_since(&since, Some(replica.replaced()))
+        let have = replica.filter_since(&self.held_shared(replica), Some(replica.replaced()));
+        // The last sync includes replaced heads, whose ancestors may be missing from the filter.
+        Have { last_sync: self.shared.clone(), ..have }
+    }
+
+    /// Returns the shared heads whose ancestors are all in the replica.
+    fn held_shared(&self, replica: &Replica) -> Vec<ChangeHash> {
+        self.shared.iter().filter(|hash| replica.holds(hash)).copied().collect()
     }
 
     /// Returns the first missing hash on each path back from the device's heads.
@@ -327,6 +368,10 @@ impl Exchange {
                 replaced |= replica.knows(&hash);
                 hashes.insert(hash);
             }
+        }
+        if hashes.is_empty() && self.search.as_ref().is_some_and(|search| search.needs_history()) {
+            // The orphans are complete, but haven't been applied, and so must not be acknowledged.
+            hashes.extend(heads.iter().filter(|head| !replica.holds(head)));
         }
         Needs { hashes: hashes.into_iter().collect(), replaced }
     }
@@ -357,77 +402,4 @@ fn message(heads: Vec<ChangeHash>, need: Vec<ChangeHash>, have: Vec<Have>) -> Me
 }
 
 #[cfg(test)]
-mod tests {
-    use automerge::sync::{State, SyncDoc as _};
-    use automerge::transaction::Transactable as _;
-    use automerge::{AutoCommit, ROOT};
-
-    use super::*;
-    use crate::memory::MemoryBudget;
-
-    fn orphan_budget() -> OrphanBudget {
-        OrphanBudget::new(MemoryBudget::of_bytes(MemoryBudget::DEFAULT_BYTES))
-    }
-
-    /// Builds changes of 10 MiB each.
-    fn large_changes(count: usize) -> Vec<Change> {
-        let mut document = AutoCommit::new();
-        for number in 0..count {
-            document.put(ROOT, format!("{number}"), "x".repeat(10 << 20)).unwrap();
-            document.commit();
-        }
-        document.get_changes(&[])
-    }
-
-    #[test]
-    fn device_can_always_push_after_a_probe_or_a_confirmation_of_an_unchanged_document() {
-        let mut device = AutoCommit::new();
-        device.put(ROOT, "n", 1).unwrap();
-        let replica = Replica::of(automerge::Automerge::load(&device.save()).unwrap());
-        let report = |message: Message| Announcement {
-            heads: message.heads,
-            have: message.have,
-            carried_changes: !message.changes.is_empty(),
-            new_changes: 0,
-            is_listed: false,
-            is_wanted: false,
-        };
-        let start = Instant::now();
-        for is_probed in [true, false] {
-            let mut exchange = Exchange::new(orphan_budget());
-            let ours = if is_probed {
-                exchange.document_probe(&replica)
-            } else {
-                let offer = device.sync().generate_sync_message(&mut State::new()).unwrap();
-                let confirmation = exchange.reply(&replica, &report(offer), start).unwrap();
-                assert_eq!(confirmation.heads, device.get_heads());
-                confirmation
-            };
-            let mut state = State::new();
-            device.sync().receive_sync_message(&mut state, ours).unwrap();
-            // The response, its echo, and polls long afterwards.
-            for seconds in [0, 0, 5, 10] {
-                let push = device.sync().generate_sync_message(&mut state);
-                let push = report(push.expect("having nothing to send counts as a failure"));
-                let now = start + Duration::from_secs(seconds);
-                assert_eq!(exchange.reply(&replica, &push, now), None, "the exchange must end");
-            }
-        }
-    }
-
-    #[test]
-    fn orphaned_changes_count_against_the_link_and_formation_budgets() {
-        let changes = large_changes(4);
-        let formation = orphan_budget();
-        let mut links: Vec<Exchange> =
-            (0..5).map(|_| Exchange::new(formation.of_another_link())).collect();
-        for exchange in &mut links {
-            exchange.keep_orphans(changes.clone());
-        }
-        let kept: Vec<usize> = links.iter().map(|exchange| exchange.orphans.len()).collect();
-        assert_eq!(kept, [3, 3, 3, 3, 0]);
-        drop(links.remove(0));
-        links[3].keep_orphans(changes);
-        assert_eq!(links[3].orphans.len(), 3, "a dropped link releases its budget");
-    }
-}
+mod tests;

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use automerge::Change;
 use automerge::sync::Message;
+use automerge::{Change, ChangeHash};
 use peat_gateway_control::completeness::GapReason;
+use peat_gateway_materialized::LONG_HISTORY_CHANGES;
 use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
@@ -13,7 +14,8 @@ use super::rejections::classify;
 use super::versions::{Origin, REORDER_WINDOW, Transport, VersionError};
 use super::{LinkId, Observation, SyncReply};
 use crate::document::chunks;
-use crate::document::replica::{ApplyError, Replica, causal_order};
+use crate::document::graph::{self, Node, causal_order};
+use crate::document::replica::{ApplyError, Branch, Replica};
 use crate::journal::Journal;
 use crate::reply::Urgency;
 
@@ -82,19 +84,6 @@ impl<J: Journal> Observation<J> {
         self.links.get(&link).map_or(0, |state| state.exchanges.incomplete())
     }
 
-    /// Loads the hashes of all committed changes into a replica that lacks them.
-    pub(super) fn load_replaced_hashes(
-        &self,
-        document: &DocumentKey,
-        replica: &mut Replica,
-    ) -> Result<(), ReadError> {
-        if replica.needs_replaced_hashes() {
-            let hashes = self.journal.change_hashes(&self.org, &self.app, document)?;
-            replica.record_committed(&hashes);
-        }
-        Ok(())
-    }
-
     /// Handles a sync message. Returns whether the replica may be kept.
     pub(super) fn process_sync(
         &mut self,
@@ -117,14 +106,24 @@ impl<J: Journal> Observation<J> {
         };
         let mut exchange = self.take_exchange(link, document);
         let carried_changes = !message.changes.is_empty();
-        let new_changes = changes
-            .iter()
-            .filter(|change| {
-                let hash = change.hash();
-                !replica.holds(&hash) && !exchange.has_orphan(&hash)
-            })
-            .count();
+        let unseen: Vec<ChangeHash> =
+            changes.iter().map(Change::hash).filter(|hash| !exchange.has_orphan(hash)).collect();
         changes.extend(exchange.take_orphans());
+        message.heads.sort_unstable();
+        // A long history may not fit in the buffer for orphans, and a materialized replica can't complete one.
+        let is_long = changes.len() > LONG_HISTORY_CHANGES || replica.is_materialized();
+        let is_compared = !replica.is_new() || origin.transport == Transport::Snapshot;
+        let history = (is_long && is_compared)
+            .then(|| graph::whole_history(&changes, &message.heads))
+            .flatten();
+        if !replica.knows_all_replaced() {
+            let nodes: Vec<Node> = history.iter().flatten().map(Node::of).collect();
+            let deps = changes.iter().flat_map(Change::deps);
+            let mentioned = deps.chain(&message.heads).chain(exchange.shared()).copied();
+            let mentioned = mentioned.chain(changes.iter().map(Change::hash)).collect();
+            self.recall(document, replica, &nodes, mentioned)?;
+        }
+        let new_changes = unseen.iter().filter(|hash| !replica.holds(hash)).count();
         // An unrelated history is buffered until it is complete, because a merge would pick every value
         // arbitrarily. The changes of a latest-only document are buffered too, and become one snapshot.
         let is_buffered = |change: &mut Change| {
@@ -154,12 +153,9 @@ impl<J: Journal> Observation<J> {
             }
             Some(error @ ApplyError::EventTooLarge { .. }) => return Err(error.into()),
         }
-        message.heads.sort_unstable();
-        let mut is_wanted = self.process_heads(origin, replica, &message.heads)?;
-        if is_wanted && let Some(version) = exchange.assemble(replica, &message.heads) {
-            self.process_version(origin, replica, version?)?;
-            is_wanted = false;
-        }
+        let heads = &message.heads;
+        let is_wanted = self.process_heads(origin, replica, heads)?
+            && !self.process_assembled(origin, replica, &mut exchange, heads, history)?;
         if replica.is_deleted() && !is_wanted {
             return Ok(true);
         }
@@ -171,6 +167,7 @@ impl<J: Journal> Observation<J> {
             is_listed,
             is_wanted,
         };
+        exchange.advance_search(&announcement, now, || self.earlier_heads(document))?;
         let is_rechecked = exchange.is_rechecked();
         let reply = exchange.reply(replica, &announcement, now);
         let is_urgent = is_rechecked || announcement.carried_changes || exchange.is_incomplete();
@@ -183,6 +180,33 @@ impl<J: Journal> Observation<J> {
             let payload = message.encode().into();
             let reply = SyncReply { link, document: document.clone(), payload, urgency };
             self.reply_when_committed(replica.newest_ticket, reply);
+        }
+        Ok(true)
+    }
+
+    /// Handles the version with these heads, from the device's whole `history` or else from the orphans. Returns
+    /// `false` if changes are missing.
+    fn process_assembled(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        exchange: &mut Exchange,
+        heads: &[ChangeHash],
+        history: Option<Vec<Change>>,
+    ) -> Result<bool, VersionError> {
+        let whole = history.map(|changes| (Vec::new(), changes));
+        let Some(parts) = whole.or_else(|| exchange.assemble(replica, heads)) else {
+            return Ok(false);
+        };
+        match replica.branch(heads, parts)? {
+            Branch::Version(version) => self.process_version(origin, replica, *version)?,
+            Branch::Continuation(changes) => {
+                self.process_continuation(origin, replica, heads, &changes)?;
+            }
+            Branch::NeedsHistory => {
+                exchange.require_history();
+                return Ok(false);
+            }
         }
         Ok(true)
     }

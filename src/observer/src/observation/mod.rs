@@ -10,6 +10,7 @@
 //! acknowledges anything that a quorum doesn't have. (Guarantee 3)
 
 mod deferred_snapshots;
+mod divergence;
 mod exchange;
 mod exchanges;
 mod held;
@@ -18,9 +19,11 @@ mod link_exchanges;
 mod nesting;
 mod orphan_budget;
 mod pending_replies;
+mod recall;
 mod recheck;
 mod rejections;
 mod replicas;
+mod search;
 mod snapshots;
 pub(super) mod versions;
 
@@ -36,7 +39,7 @@ use peat_gateway_state::space::ReadError;
 
 use crate::document::chunks;
 use crate::document::event;
-use crate::document::replica::Replica;
+use crate::document::replica::{Aging, Replica};
 use crate::document::rule::Position;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
@@ -99,6 +102,7 @@ pub(crate) struct Observation<J> {
     needs_images: Option<(u64, bool)>,
     /// When [`Observation::trim_exchanges`] last searched the links.
     trimmed_at: Instant,
+    pub(crate) aging: Aging,
 }
 
 struct LinkState {
@@ -140,6 +144,7 @@ impl<J: Journal> Observation<J> {
             needs_images: None,
             holdings: Holdings::new(&budget),
             trimmed_at: Instant::now(),
+            aging: Aging::default(),
             change_counts: HashMap::new(),
         }
     }
@@ -258,7 +263,8 @@ impl<J: Journal> Observation<J> {
             self.apply_message(link, document, replica, message, now)
         }));
         match taken {
-            Ok(Ok(Some(replica))) => {
+            Ok(Ok(Some(mut replica))) => {
+                replica.end_message();
                 self.replicas.put(document.clone(), replica, self.committed);
             }
             Ok(Ok(None)) => {}
@@ -284,7 +290,7 @@ impl<J: Journal> Observation<J> {
         if stored.is_some() {
             self.metrics.memory.record_load();
         }
-        match chunks::catch_panic(|| Replica::load(stored)) {
+        match chunks::catch_panic(|| Replica::load(stored, self.aging().is_some())) {
             Ok(replica) => Ok(Some(replica)),
             Err(error) => {
                 self.hold(document, &error.to_string(), now);
@@ -361,11 +367,17 @@ impl<J: Journal> Observation<J> {
         !self.waiting.is_empty()
     }
 
+    /// Returns the memory of a replica, which must be loaded.
+    #[cfg(test)]
+    pub(crate) fn replica_bytes(&self, document: &DocumentKey) -> usize {
+        self.replicas.peek(document, Replica::memory_bytes).unwrap_or(usize::MAX)
+    }
+
     /// Returns the replica's JSON, or `None` if it isn't in memory.
     #[cfg(test)]
     pub(crate) fn replica_json(&mut self, document: &DocumentKey) -> Option<String> {
         let replica = self.replicas.take(document)?;
-        let text = peat_gateway_mesh::json::document(replica.document()).to_string();
+        let text = replica.state().to_json().to_string();
         self.replicas.put(document.clone(), replica, self.committed);
         Some(text)
     }
@@ -382,6 +394,7 @@ impl<J: Journal> Observation<J> {
         let Some(device) = self.links.get(&link).map(|state| state.peer) else {
             return Ok(Some(replica));
         };
+        replica.begin_message(self.aging(), self.committed);
         replica.record_images(self.needs_images.is_some_and(|(_, is_needed)| is_needed));
         let origin = |transport| Origin { link, device, document, transport, now };
         let is_kept = match message {

@@ -1,6 +1,5 @@
 //! Detects documents whose JSON is cut off at the nesting limit.
 
-use automerge::{Automerge, ObjId, ObjType, ROOT, ReadDoc, Value};
 use peat_gateway_mesh::json::JSON_DEPTH_MAX;
 
 /// The bracket depth of a patch's path: `[{"path": [`.
@@ -29,24 +28,11 @@ pub(super) fn may_be_too_deep(json: &[u8]) -> bool {
     false
 }
 
-/// Whether a document has an object below the deepest level that its JSON shows.
-pub(super) fn is_too_deep(document: &Automerge) -> bool {
-    exceeds(document, &ROOT, JSON_DEPTH_MAX - 1)
-}
-
-fn exceeds(document: &Automerge, object: &ObjId, levels_left: usize) -> bool {
-    document.values(object).any(|(value, id)| match value {
-        Value::Scalar(_) => false,
-        Value::Object(_) if levels_left == 0 => true,
-        Value::Object(ObjType::Text) => false,
-        Value::Object(_) => exceeds(document, &id, levels_left - 1),
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use automerge::AutoCommit;
     use automerge::transaction::Transactable;
+    use automerge::{AutoCommit, ObjType, ROOT};
+    use peat_gateway_materialized::State;
     use peat_gateway_mesh::{json, patches};
 
     use super::*;
@@ -60,7 +46,8 @@ mod tests {
             let whole = json::document(&document).to_string();
             let is_cut_off = whole.contains("null");
             assert_eq!(is_cut_off, levels > JSON_DEPTH_MAX);
-            assert_eq!(is_too_deep(document.document()), is_cut_off, "{levels} levels");
+            let state = State::Automerge(Box::new(document.document().clone()));
+            assert_eq!(state.is_too_deep(), is_cut_off, "{levels} levels");
             for text in [patches, whole] {
                 let is_suspect = may_be_too_deep(text.as_bytes());
                 assert!(if is_suspect { levels > 90 } else { !is_cut_off }, "{levels} levels");

@@ -156,7 +156,7 @@ impl<J: Journal> Observation<J> {
         let is_too_deep = !replica.is_deleted()
             && (was_too_deep
                 || events.iter().any(|event| nesting::may_be_too_deep(&event.patches)))
-            && nesting::is_too_deep(replica.document());
+            && replica.state().is_too_deep();
         gaps.clear_document(key, |reason, device| match reason {
             // Only the journal knows whether there is room now.
             GapReason::DocumentQuota => false,

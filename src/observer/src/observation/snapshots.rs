@@ -9,6 +9,7 @@ use super::Observation;
 use super::deferred_snapshots::LARGE_BYTES;
 use super::versions::{Origin, VersionError};
 use crate::document::replica::Replica;
+use crate::document::version::Version;
 use crate::document::{chunks, event};
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
@@ -60,28 +61,46 @@ impl<J: Journal> Observation<J> {
         replica: &mut Replica,
         payload: &[u8],
     ) -> Result<(), VersionError> {
-        let Origin { link, document, now, .. } = origin;
-        replica.trim(self.committed);
-        let announced = chunks::heads(payload);
-        if let Some(heads) = &announced
-            && !self.process_heads(origin, replica, heads)?
-        {
-            self.metrics.snapshots_known.inc();
-            return Ok(());
-        }
         let started = Instant::now();
-        let version = match chunks::document(payload) {
-            Ok(received) => Replica::of(received),
+        let processed = self.read_snapshot(origin, replica, payload);
+        if payload.len() >= LARGE_BYTES {
+            self.deferred.record_decode_time(started.elapsed(), Instant::now());
+        }
+        processed
+    }
+
+    fn read_snapshot(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        payload: &[u8],
+    ) -> Result<(), VersionError> {
+        let Origin { link, document, now, .. } = origin;
+        let announced = chunks::heads(payload);
+        if let Some(heads) = &announced {
+            if replica.is_partial() {
+                self.recall(document, replica, &[], heads.clone())?;
+            }
+            if !self.process_heads(origin, replica, heads)? {
+                self.metrics.snapshots_known.inc();
+                return Ok(());
+            }
+            if let Some(changes) = replica.continuation(payload) {
+                return self.process_continuation(origin, replica, heads, &changes);
+            }
+        }
+        let version = match Version::read(payload, self.aging().is_some()) {
+            Ok(version) => version,
             Err(error) => {
                 self.reject_message(link, document, &error, now);
                 return Ok(());
             }
         };
+        if replica.is_partial() {
+            self.recall(document, replica, version.nodes(), Vec::new())?;
+        }
         if announced.is_some() || self.process_heads(origin, replica, &version.heads())? {
             self.process_version(origin, replica, version)?;
-        }
-        if payload.len() >= LARGE_BYTES {
-            self.deferred.record_decode_time(started.elapsed(), Instant::now());
         }
         Ok(())
     }

@@ -9,20 +9,19 @@
 
 use std::time::{Duration, Instant};
 
-use automerge::ChangeHash;
-use peat_gateway_cdc::versions::summary;
+use automerge::{Change, ChangeHash};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{DIVERGENCE_FROM, NewEvent};
-use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
-use peat_gateway_state::record::{
-    ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
-};
+use peat_gateway_state::ids::{DocumentKey, PublicKey};
+use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative};
 use peat_gateway_state::space::ReadError;
 
+use super::divergence::remove_holders;
 use super::{LinkId, Observation};
 use crate::document::event;
-use crate::document::replica::{ApplyError, Replica, check_event_size};
+use crate::document::replica::{ApplyError, Replica};
 use crate::document::rule::{Decision, Position, Relation, Report, decide};
+use crate::document::version::Version;
 use crate::journal::Journal;
 
 /// How long a deleted history stays deleted whatever devices send, because they may not have
@@ -95,7 +94,9 @@ impl<J: Journal> Observation<J> {
             return Ok(false);
         }
         if is_alternative {
-            if self.other_holders(document, replica, device).is_empty() {
+            if self.other_holders(document, replica, device).is_empty()
+                && !replica.unverifiable.contains(&sorted)
+            {
                 return Ok(true);
             }
             self.move_holder(origin, replica, Position::Alternative, heads)?;
@@ -112,17 +113,23 @@ impl<J: Journal> Observation<J> {
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
-        version: Replica,
+        version: Version,
     ) -> Result<(), VersionError> {
-        let is_same_history =
-            replica.is_new() || version.roots().iter().all(|root| replica.holds(root));
+        if replica.predates_trim(&version) {
+            let heads = event::sorted(&version.heads());
+            let alternatives = &replica.versions.alternatives;
+            replica.unverifiable.retain(|heads| alternatives.iter().any(|one| one.heads == *heads));
+            replica.unverifiable.insert(heads);
+            return self.diverge(origin, replica, &version);
+        }
+        let is_same_history = replica.is_new() || version.roots().all(|root| replica.holds(&root));
         let is_merged = version.heads().len() > 1 || is_same_history && !version.contains(replica);
         let mut branches = Vec::new();
         for head in version.heads().into_iter().filter(|_| is_merged) {
             if branches.len() < ALTERNATIVES_MAX
                 && !self.knows(origin.document, replica, &[head])?
             {
-                let content = Some(version.branch(&[head], Vec::new())?.content_text());
+                let content = Some(version.content_text_at(head)?);
                 branches.push(Alternative {
                     heads: event::sorted(&[head]),
                     holders: Vec::new(),
@@ -147,7 +154,7 @@ impl<J: Journal> Observation<J> {
         if branches.is_empty() || replica.is_deleted() || self.journal.version() < DIVERGENCE_FROM {
             return Ok(());
         }
-        let content = Some(replica.content_text());
+        let content = Some(replica.state().content_text());
         branches.retain(|branch| branch.content != content);
         if branches.is_empty() {
             return Ok(());
@@ -162,17 +169,28 @@ impl<J: Journal> Observation<J> {
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
-        version: Replica,
+        version: Version,
     ) -> Result<(), VersionError> {
         let heads = version.heads();
-        let hash = match self.knows(origin.document, replica, &heads)? {
-            true => event::unique_hash(),
-            false => event::snapshot_hash(&heads),
-        };
+        let hash = event::version_hash(&heads, self.may_repeat(origin.document, replica, &heads)?);
         let may_extend = self.journal.version() >= EXTENSIONS_VERSION;
-        let event = replica.apply_snapshot(version, hash, may_extend)?;
+        let event = replica.merge(version, hash, may_extend)?;
         self.enqueue(origin.link, origin.document, replica, vec![event]);
         self.move_holder(origin, replica, Position::Current, &heads)
+    }
+
+    /// Applies changes that only add to the current history, as one snapshot with these heads.
+    pub(super) fn process_continuation(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        heads: &[ChangeHash],
+        changes: &[Change],
+    ) -> Result<(), VersionError> {
+        let hash = event::version_hash(heads, self.may_repeat(origin.document, replica, heads)?);
+        let event = replica.extend(changes, hash)?;
+        self.enqueue(origin.link, origin.document, replica, vec![event]);
+        self.move_holder(origin, replica, Position::Current, heads)
     }
 
     /// Applies the rule to a version with a history that the current version lacks.
@@ -180,7 +198,7 @@ impl<J: Journal> Observation<J> {
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
-        version: Replica,
+        version: Version,
     ) -> Result<(), VersionError> {
         let Origin { device, document, .. } = origin;
         if replica.is_deleted() {
@@ -193,7 +211,7 @@ impl<J: Journal> Observation<J> {
         let holders = self.other_holders(document, replica, device);
         let connected: Vec<PublicKey> =
             holders.iter().copied().filter(|holder| self.is_connected(holder)).collect();
-        let (current, content) = (replica.content_text(), version.content_text());
+        let current = replica.state().content_text();
         let report = Report {
             relation: self.relation(document, replica, &version)?,
             position: self.position(origin, replica),
@@ -201,24 +219,15 @@ impl<J: Journal> Observation<J> {
             is_recorded_holder: replica.versions.holders.contains(&device),
             is_held_by_connected: !connected.is_empty(),
             is_held_by_any: !holders.is_empty(),
-            has_same_content: current == content,
+            has_same_content: current == version.content_text(),
         };
         let can_diverge = self.journal.version() >= DIVERGENCE_FROM;
         let decision = if can_diverge { decide(report) } else { Decision::Replace };
+        if decision == Decision::Diverge {
+            return self.diverge(origin, replica, &version);
+        }
         let mut next = replica.versions.clone();
         remove_holders(&mut next, |holder| *holder == device);
-        if decision == Decision::Diverge {
-            let heads = event::sorted(&version.heads());
-            next.holders = holders;
-            next.alternatives.push(Alternative {
-                heads,
-                holders: vec![device],
-                content: Some(content),
-            });
-            self.holdings.settle(document, device, Position::Alternative);
-            let hashes = replica.record_alternative(&version);
-            return self.record_versions(origin, replica, next, hashes);
-        }
         if report.is_live && report.relation == Relation::Unrelated {
             // A live write is later than anything that an absent device has reported.
             remove_holders(&mut next, |holder| !self.is_connected(holder));
@@ -244,90 +253,20 @@ impl<J: Journal> Observation<J> {
         self.record_versions(origin, replica, next, Vec::new())
     }
 
-    /// Records which known version a device holds now.
-    fn move_holder(
-        &mut self,
-        origin: Origin<'_>,
-        replica: &mut Replica,
-        position: Position,
-        heads: &[ChangeHash],
-    ) -> Result<(), VersionError> {
-        let Origin { device, document, .. } = origin;
-        self.holdings.settle(document, device, position);
-        if !replica.is_diverged() {
-            return Ok(());
-        }
-        let mut next = replica.versions.clone();
-        let heads = event::sorted(heads);
-        for alternative in &mut next.alternatives {
-            set_holder(&mut alternative.holders, device, alternative.heads == heads);
-        }
-        set_holder(&mut next.holders, device, position == Position::Current);
-        if next.holders.is_empty() {
-            next.holders = self.other_holders(document, replica, device);
-        }
-        self.record_versions(origin, replica, next, Vec::new())
-    }
-
-    /// Enqueues an event if the document is or was diverged, and its versions or holders have changed.
-    fn record_versions(
-        &mut self,
-        origin: Origin<'_>,
-        replica: &mut Replica,
-        mut next: Divergence,
-        hashes: Vec<Hash32>,
-    ) -> Result<(), VersionError> {
-        // An alternative that has been merged into the current version is no longer a divergence.
-        let is_held = |head: &Hash32| replica.holds(&ChangeHash(head.0));
-        for merged in next.alternatives.extract_if(.., |one| one.heads.iter().all(is_held)) {
-            for holder in merged.holders {
-                self.holdings.of(origin.document, holder).position = Position::Current;
-                set_holder(&mut next.holders, holder, true);
-            }
-        }
-        next.alternatives.retain(|alternative| !alternative.holders.is_empty());
-        next.alternatives.drain(..next.alternatives.len().saturating_sub(ALTERNATIVES_MAX));
-        if next == replica.versions || next.alternatives.is_empty() && !replica.is_diverged() {
-            return Ok(());
-        }
-        self.enqueue_versions(origin, replica, next.clone(), &next, hashes)
-    }
-
-    /// Enqueues an event that records `next` in the state, and shows sinks `published`.
-    fn enqueue_versions(
-        &mut self,
-        origin: Origin<'_>,
-        replica: &mut Replica,
-        mut next: Divergence,
-        published: &Divergence,
-        hashes: Vec<Hash32>,
-    ) -> Result<(), VersionError> {
-        let (heads, content) = (event::sorted(&replica.heads()), replica.content_text());
-        let name = |device: &PublicKey| self.journal.device_name(&self.org, &self.app, device);
-        let summary = summary((&heads, &content), published, name)?;
-        for alternative in &mut next.alternatives {
-            alternative.content.take_if(|content| content.len() > ALTERNATIVE_BYTES_MAX);
-        }
-        let event =
-            event::of_versions((replica.document(), content), hashes, next.clone(), summary);
-        let event = check_event_size("diverged document", event)?;
-        self.enqueue(origin.link, origin.document, replica, vec![event]);
-        next.holders.truncate(if next.alternatives.is_empty() { 1 } else { HOLDERS_MAX });
-        replica.versions = next;
-        Ok(())
-    }
-
     /// Makes a version the current one.
     fn replace(
         &mut self,
         origin: Origin<'_>,
         replica: &mut Replica,
-        version: Replica,
+        version: Version,
     ) -> Result<(), VersionError> {
-        let is_known = self.knows(origin.document, replica, &version.heads())?;
+        let heads = version.heads();
+        let may_repeat = self.may_repeat(origin.document, replica, &heads)?;
         let events: Vec<NewEvent> = match origin.transport {
-            Transport::Sync if replica.is_all_new(&version) => replica.replay(&version)?,
-            _ => vec![replica.replace(version, is_known)?],
+            Transport::Sync if replica.is_all_new(&version) => {
+                replica.replay(&version, may_repeat)?
+            }
+            _ => vec![replica.replace(version, event::version_hash(&heads, may_repeat))?],
         };
         self.enqueue(origin.link, origin.document, replica, events);
         Ok(())
@@ -338,15 +277,16 @@ impl<J: Journal> Observation<J> {
         &mut self,
         origin: Origin<'_>,
         replica: &Replica,
-        version: &Replica,
+        version: &Version,
     ) -> Result<bool, ReadError> {
         let Origin { link, document, now, .. } = origin;
         if self.journal.version() < EXTENSIONS_VERSION {
             return Ok(false);
         }
         let mut is_recreated = true;
-        for root in version.roots() {
-            is_recreated &= !self.knows(document, replica, &[root])?;
+        // Not only the roots, which retention may have forgotten.
+        for node in version.nodes().iter().rev() {
+            is_recreated = is_recreated && !self.knows(document, replica, &[node.hash])?;
         }
         // A device that responds to a request for changes has proved that it still has the document.
         if is_recreated && origin.transport == Transport::Sync {
@@ -389,7 +329,7 @@ impl<J: Journal> Observation<J> {
         &self,
         document: &DocumentKey,
         replica: &Replica,
-        version: &Replica,
+        version: &Version,
     ) -> Result<Relation, ReadError> {
         let heads = version.heads();
         let is_new = !self.knows(document, replica, &heads)?;
@@ -407,56 +347,5 @@ impl<J: Journal> Observation<J> {
             true => Position::Current,
             false => self.holdings.of(origin.document, origin.device).position,
         }
-    }
-
-    /// Returns the recorded and the connected holders of the current version, without `device`.
-    fn other_holders(
-        &self,
-        document: &DocumentKey,
-        replica: &Replica,
-        device: PublicKey,
-    ) -> Vec<PublicKey> {
-        let seen = self.holdings.of_current(document).filter(|holder| self.is_connected(holder));
-        let mut holders = Vec::new();
-        let all = replica.versions.holders.iter().copied().chain(seen);
-        for holder in all.filter(|holder| *holder != device).take(2 * HOLDERS_MAX) {
-            set_holder(&mut holders, holder, true);
-        }
-        holders
-    }
-
-    fn is_connected(&self, device: &PublicKey) -> bool {
-        self.links.values().any(|state| state.peer == *device)
-    }
-
-    /// Whether all these changes are committed or pending, in any version of the document.
-    fn knows(
-        &self,
-        document: &DocumentKey,
-        replica: &Replica,
-        hashes: &[ChangeHash],
-    ) -> Result<bool, ReadError> {
-        let unknown: Vec<Hash32> =
-            hashes.iter().filter(|hash| !replica.knows(hash)).map(|hash| Hash32(hash.0)).collect();
-        if unknown.is_empty() || !replica.needs_replaced_hashes() {
-            return Ok(unknown.is_empty());
-        }
-        self.journal.knows_changes(&self.org, &self.app, document, &unknown)
-    }
-}
-
-/// Adds a device to the holders of a version, as long as there is room, or removes it.
-fn set_holder(holders: &mut Vec<PublicKey>, device: PublicKey, holds: bool) {
-    if !holds {
-        holders.retain(|holder| *holder != device);
-    } else if !holders.contains(&device) && holders.len() < HOLDERS_MAX {
-        holders.push(device);
-    }
-}
-
-fn remove_holders(divergence: &mut Divergence, is_removed: impl Fn(&PublicKey) -> bool) {
-    divergence.holders.retain(|holder| !is_removed(holder));
-    for alternative in &mut divergence.alternatives {
-        alternative.holders.retain(|holder| !is_removed(holder));
     }
 }

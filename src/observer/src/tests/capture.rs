@@ -15,8 +15,7 @@ use prometheus::Registry;
 use serde::Deserialize;
 
 use super::fake_journal::FakeJournal;
-use super::harness::device;
-use crate::document::replica::materialize;
+use super::harness::{device, stored_json};
 use crate::document_message::{DocumentMessage, split_frame};
 use crate::journal::Journal;
 use crate::metrics::Metrics;
@@ -114,7 +113,7 @@ fn replayed_captures_produce_the_recorded_heads_and_documents() {
     for (name, text) in CAPTURES {
         println!("capture {name}");
         let capture: Capture = serde_json::from_str(text).unwrap();
-        let (org, app) = (OrgId::from_trusted("acme"), AppId::from_trusted("acme.alpha"));
+        let (org, app) = (OrgId::from_trusted("acme"), AppId::from_trusted("alpha"));
         let journal = FakeJournal::new();
         let metrics = Metrics::register(&Registry::new()).unwrap();
         let mut observation =
@@ -159,7 +158,7 @@ fn replayed_captures_produce_the_recorded_heads_and_documents() {
         for (key, (document, _)) in &stock.documents {
             let stored = journal.stored_document(&org, &app, &DocumentKey::from_trusted(key));
             let stored = stored.unwrap().unwrap_or_else(|| panic!("{key} is not stored"));
-            assert_eq!(json::document(&materialize(&stored).unwrap()), json::document(document));
+            assert_eq!(stored_json(&stored), json::document(document));
         }
         for key in &stock.deleted {
             let stored = journal.stored_document(&org, &app, &DocumentKey::from_trusted(key));

@@ -1,4 +1,4 @@
-//! An in-memory single-node cluster that mimics the behavior of `apply` that the observer can see.
+//! An in-memory single-node cluster that runs the real `apply`, and fails on demand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -7,19 +7,25 @@ use peat_gateway_cluster::ProposeError;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_mesh::policy::Policy;
+use peat_gateway_state::apply::Overlay;
 use peat_gateway_state::command::{
-    AppendChanges, EventBody, Fence, NewEvent, SavedForm, SequencedEvent,
+    AppendChanges, CreateFormation, CreateOrganization, Fence, InitializeCluster, NewEvent,
+    SequencedEvent,
 };
+use peat_gateway_state::hash::StateHash;
 use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, MeshNodeId, OrgId, PublicKey};
-use peat_gateway_state::record::{Divergence, Document, Peer, Revocation, event_id};
-use peat_gateway_state::space::ReadError;
-use peat_gateway_state::{Actor, Command, Outcome, Rejection, RejectionKind, VERSION, codec};
+use peat_gateway_state::record::{
+    ClusterSettings, Document, EnrollmentPolicy, OrganizationQuotas, Peer, Revocation, SealedSecret,
+};
+use peat_gateway_state::space::{ReadError, Reader, Space};
+use peat_gateway_state::{
+    Actor, Command, EntryPosition, Envelope, Outcome, Rejection, RejectionKind, VERSION, apply,
+    codec, keys, query,
+};
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-use crate::document::event;
-use crate::document::replica::materialize;
-use crate::document::stored::StoredDocument;
+use super::harness::{app, org};
 use crate::journal::Journal;
 use crate::journal::admission_status::AdmissionStatus;
 
@@ -40,17 +46,48 @@ pub(super) enum Mode {
     Full,
 }
 
+type RowKey = (Space, Vec<u8>);
+
+/// The committed rows. A clone is a view: the first write after it copies the rows.
+#[derive(Clone, Default)]
+struct Rows(Arc<BTreeMap<RowKey, Vec<u8>>>);
+
+impl Reader for Rows {
+    fn look(
+        &self,
+        space: Space,
+        key: &[u8],
+        see: &mut dyn FnMut(&[u8]),
+    ) -> Result<bool, ReadError> {
+        Ok(self.0.get(&(space, key.to_vec())).map(|value| see(value)).is_some())
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        start: &[u8],
+        end: &[u8],
+        reverse: bool,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), ReadError> {
+        let mut rows = self.0.range((space, start.to_vec())..(space, end.max(start).to_vec()));
+        while let Some(((_, key), value)) = if reverse { rows.next_back() } else { rows.next() }
+            && visit(key, value)
+        {}
+        Ok(())
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Stored {
-    pub documents: BTreeMap<(AppId, DocumentKey), StoredDocument>,
-    pub hashes: BTreeMap<(AppId, DocumentKey), BTreeSet<Hash32>>,
-    pub modified_at: BTreeMap<(AppId, DocumentKey), u64>,
+    rows: Rows,
+    index: u64,
     pub events: Vec<(AppId, DocumentKey, NewEvent)>,
-    pub event_ids: BTreeSet<Hash32>,
     pub parts: BTreeMap<(Hash32, u32), Vec<u8>>,
     pub peers: Vec<Peer>,
     pub revoked: BTreeSet<PublicKey>,
     pub proposals: usize,
+    /// The number of compactions and checkpoints.
     pub compactions: usize,
 }
 
@@ -61,17 +98,57 @@ pub(super) struct FakeJournal {
 }
 
 impl FakeJournal {
+    /// Starts a cluster with the formation [`app`] in the organization [`org`].
     pub(super) fn new() -> Self {
-        Self { stored: Arc::default(), mode: watch::Sender::new(Mode::Commits) }
+        let journal = Self { stored: Arc::default(), mode: watch::Sender::new(Mode::Commits) };
+        let settings = ClusterSettings {
+            cluster_id: [1; 16],
+            seal_domain: [2; 16],
+            version: VERSION,
+            idempotency_retention_ms: 3_600_000,
+            journal_retention_ms: 0,
+            key_check: Vec::new(),
+            upgrade: None,
+        };
+        let quotas = OrganizationQuotas {
+            max_documents_per_formation: u32::MAX,
+            ..OrganizationQuotas::default()
+        };
+        let setup = [
+            Command::InitializeCluster(InitializeCluster { term: 1, settings }),
+            Command::CreateOrganization(CreateOrganization {
+                org_id: org(),
+                display_name: "Acme".into(),
+                quotas,
+            }),
+            Command::CreateFormation(CreateFormation {
+                org_id: org(),
+                app_id: app(),
+                mesh_id: "00000001".into(),
+                enrollment_policy: EnrollmentPolicy::Open,
+                genesis: SealedSecret { envelope: vec![9; 8], record_version: 1 },
+                static_peers: Vec::new(),
+                enrollment: None,
+                shared_port_key: None,
+            }),
+        ];
+        for command in setup {
+            let outcome = journal.apply(command);
+            assert!(!matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        }
+        journal
     }
 
     pub(super) fn set_mode(&self, mode: Mode) {
         self.mode.send_replace(mode);
     }
 
+    /// Commits a command, whatever the mode.
+    pub(super) fn apply(&self, command: Command) -> Outcome {
+        self.stored.lock().unwrap().apply(&Envelope::new(self.actor(), command))
+    }
+
     pub(super) fn append(&self, append: &AppendChanges) -> Outcome {
-        let mut guard = self.stored.lock().unwrap();
-        let stored = &mut *guard;
         if let Mode::OverQuota(document) = &*self.mode.borrow()
             && append.batches.iter().any(|batch| batch.document == *document)
         {
@@ -82,104 +159,57 @@ impl FakeJournal {
             );
             return rejection.into();
         }
-        let mut known = 0;
-        let mut appended = Vec::new();
+        let mut stored = self.stored.lock().unwrap();
+        let command = Command::AppendChanges(append.clone());
+        let outcome = stored.apply(&Envelope::new(self.actor(), command));
+        let Outcome::Appended { known, .. } = outcome else { return outcome };
+        assert_eq!(known, 0, "the observer proposed an event twice");
         for batch in &append.batches {
-            let key = (batch.app_id.clone(), batch.document.clone());
             for sequenced in &batch.events {
                 let event = match sequenced {
                     SequencedEvent::Inline(event) => event.clone(),
                     SequencedEvent::Staged { id, parts } => {
-                        let bytes = stored.joined(id, *parts);
-                        codec::decode_exact(&bytes).expect("staged bytes are an event")
+                        codec::decode_exact(&stored.joined(id, *parts)).unwrap()
                     }
                 };
-                let id = event_id(
-                    &append.org_id,
-                    &batch.app_id,
-                    &batch.document,
-                    event.kind(),
-                    &event.change_hash,
-                );
-                let document = stored.documents.entry(key.clone()).or_default();
-                let known_hashes = stored.hashes.entry(key.clone()).or_default();
-                match &event.body {
-                    EventBody::Change { deps, bytes } => {
-                        if known_hashes.contains(&event.change_hash) {
-                            known += 1;
-                            continue;
-                        }
-                        if deps.iter().any(|dep| !known_hashes.contains(dep)) {
-                            return Rejection::new(RejectionKind::Invalid, "missing_ancestor", "")
-                                .into();
-                        }
-                        assert!(!document.deleted, "a change of a deleted document");
-                        known_hashes.insert(event.change_hash);
-                        document.changes.push(bytes.clone());
-                    }
-                    EventBody::Snapshot { hashes, saved, .. } => {
-                        if stored.event_ids.contains(&id) {
-                            known += 1;
-                            continue;
-                        }
-                        known_hashes.extend(hashes);
-                        document.base.clone_from(saved);
-                        document.changes.clear();
-                        document.deleted = false;
-                    }
-                    EventBody::Extension { deps, hashes, changes, .. } => {
-                        if stored.event_ids.contains(&id) {
-                            known += 1;
-                            continue;
-                        }
-                        assert!(!document.deleted, "an extension of a deleted document");
-                        if deps.iter().any(|dep| !known_hashes.contains(dep)) {
-                            return Rejection::new(RejectionKind::Invalid, "missing_ancestor", "")
-                                .into();
-                        }
-                        known_hashes.extend(hashes);
-                        document.changes.push(changes.clone());
-                    }
-                    EventBody::Tombstone => {
-                        if stored.event_ids.contains(&id) {
-                            known += 1;
-                            continue;
-                        }
-                        document.base.clear();
-                        document.changes.clear();
-                        document.deleted = true;
-                        document.versions = Divergence::default();
-                    }
-                    EventBody::Versions { hashes, divergence, .. } => {
-                        known_hashes.extend(hashes);
-                        document.versions.clone_from(divergence);
-                    }
-                }
-                if document.versions.alternatives.is_empty() {
-                    match event.body {
-                        EventBody::Versions { .. } => document.versions.holders.truncate(1),
-                        _ => document.versions.holders = Vec::from_iter(batch.sender),
-                    }
-                }
-                stored.modified_at.insert(key.clone(), unix_ms());
-                document.document_sequence += 1;
-                stored.event_ids.insert(id);
-                appended.push((batch.app_id.clone(), batch.document.clone(), event));
+                stored.events.push((batch.app_id.clone(), batch.document.clone(), event));
             }
         }
-        let first = stored.events.len() as u64 + 1;
-        stored.events.extend(appended);
-        Outcome::Appended { first, last: stored.events.len() as u64, known }
+        outcome
     }
 
     /// Returns the committed hashes of a document.
     pub(super) fn hashes(&self, app: &AppId, document: &DocumentKey) -> BTreeSet<Hash32> {
-        let stored = self.stored.lock().unwrap();
-        stored.hashes.get(&(app.clone(), document.clone())).cloned().unwrap_or_default()
+        query::change_hashes(&*self.view(), &org(), app, document).unwrap().into_iter().collect()
+    }
+
+    /// Sets the time of a document's newest event, if the document exists.
+    pub(super) fn set_modified_at(&self, document: &DocumentKey, last_modified: u64) {
+        if let Some(head) = self.document_head(&org(), &app(), document).unwrap() {
+            let key = (Space::Document, keys::document(&org(), &app(), document));
+            let rows = &mut self.stored.lock().unwrap().rows.0;
+            Arc::make_mut(rows).insert(key, codec::encode(&Document { last_modified, ..head }));
+        }
     }
 }
 
 impl Stored {
+    fn apply(&mut self, envelope: &Envelope) -> Outcome {
+        self.index += 1;
+        let position = EntryPosition { index: self.index, term: 1, time_ms: unix_ms() };
+        let mut overlay = Overlay::new(&self.rows);
+        let applied = apply(&mut overlay, &position, &codec::encode(envelope)).unwrap();
+        let changes = overlay.finish(&mut StateHash::default());
+        let rows = Arc::make_mut(&mut self.rows.0);
+        for (space, key, value) in changes {
+            match value {
+                Some(value) => rows.insert((space, key), value),
+                None => rows.remove(&(space, key)),
+            };
+        }
+        applied.outcome
+    }
+
     fn joined(&self, id: &Hash32, parts: u32) -> Vec<u8> {
         (0..parts).flat_map(|part| self.parts[&(*id, part)].clone()).collect()
     }
@@ -217,41 +247,26 @@ impl Journal for FakeJournal {
             }
             _ => {}
         }
-        self.stored.lock().unwrap().proposals += 1;
-        match command {
+        let mut stored = self.stored.lock().unwrap();
+        stored.proposals += 1;
+        match &command {
             Command::AppendChanges(append) => {
-                assert!(codec::encode(&append).len() < 1 << 20, "a command fits an envelope");
-                Ok(self.append(&append))
+                assert!(codec::encode(append).len() < 1 << 20, "a command fits an envelope");
+                drop(stored);
+                return Ok(self.append(append));
             }
             Command::StagePart(part) => {
-                let mut stored = self.stored.lock().unwrap();
-                stored.parts.insert((part.id, part.part), part.bytes);
-                Ok(Outcome::Done)
+                stored.parts.insert((part.id, part.part), part.bytes.clone());
             }
-            Command::CompactDocument(compact) => {
-                let mut stored = self.stored.lock().unwrap();
-                let saved = match compact.saved {
-                    SavedForm::Inline(saved) => saved,
-                    SavedForm::Staged { id, parts } => stored.joined(&id, parts),
-                };
-                let document = stored
-                    .documents
-                    .get_mut(&(compact.app_id, compact.document))
-                    .expect("the compacted document exists");
-                // Changes after `through` stay; here one sequence is one change.
-                let later = (document.document_sequence - compact.through) as usize;
-                let keep = document.changes.len() - later.min(document.changes.len());
-                document.changes.drain(..keep);
-                document.base = saved;
-                stored.compactions += 1;
-                Ok(Outcome::Done)
-            }
-            Command::RememberPeers(remember) => {
-                self.stored.lock().unwrap().peers.extend(remember.peers);
-                Ok(Outcome::Done)
-            }
-            other => panic!("the observer proposed {other:?}"),
+            Command::CompactDocument(_) | Command::CheckpointDocument(_) => stored.compactions += 1,
+            Command::RememberPeers(remember) => stored.peers.extend_from_slice(&remember.peers),
+            _ => {}
         }
+        Ok(stored.apply(&Envelope::new(self.actor(), command)))
+    }
+
+    fn view(&self) -> Box<dyn Reader + '_> {
+        Box::new(self.stored.lock().unwrap().rows.clone())
     }
 
     fn admission_status(
@@ -291,77 +306,12 @@ impl Journal for FakeJournal {
         Ok((known != Some(newest)).then(|| (newest, all())))
     }
 
-    fn change_hashes(
-        &self,
-        _org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-    ) -> Result<Vec<Hash32>, ReadError> {
-        Ok(self.hashes(app, document).into_iter().collect())
-    }
-
-    fn knows_changes(
-        &self,
-        _org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-        hashes: &[Hash32],
-    ) -> Result<bool, ReadError> {
-        let known = self.hashes(app, document);
-        Ok(hashes.iter().all(|hash| known.contains(hash)))
-    }
-
-    fn document_head(
-        &self,
-        _org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-    ) -> Result<Option<Document>, ReadError> {
-        let (stored, key) = (self.stored.lock().unwrap(), (app.clone(), document.clone()));
-        Ok(stored.documents.get(&key).map(|found| Document {
-            heads: event::sorted(&materialize(found).unwrap().get_heads()),
-            deleted: found.deleted,
-            last_modified: stored.modified_at.get(&key).copied().unwrap_or(0),
-            divergence: Some(found.versions.clone()).filter(|all| !all.alternatives.is_empty()),
-            ..Document::default()
-        }))
-    }
-
     fn device_name(&self, _: &OrgId, _: &AppId, key: &PublicKey) -> Result<String, ReadError> {
         Ok(format!("device-{}", key.0[0]))
     }
 
-    fn stored_document(
-        &self,
-        _org: &OrgId,
-        app: &AppId,
-        document: &DocumentKey,
-    ) -> Result<Option<StoredDocument>, ReadError> {
-        let stored = self.stored.lock().unwrap();
-        Ok(stored.documents.get(&(app.clone(), document.clone())).cloned())
-    }
-
-    fn knows_event(&self, _: &OrgId, _: &AppId, event_id: &Hash32) -> Result<bool, ReadError> {
-        Ok(self.stored.lock().unwrap().event_ids.contains(event_id))
-    }
-
     fn stored_peers(&self, _: &OrgId, _: &AppId) -> Result<Vec<Peer>, ReadError> {
         Ok(self.stored.lock().unwrap().peers.clone())
-    }
-
-    fn scan_documents(
-        &self,
-        org: &OrgId,
-        app: &AppId,
-        visit: &mut dyn FnMut(DocumentKey, Document) -> bool,
-    ) -> Result<(), ReadError> {
-        let keys: Vec<_> = self.stored.lock().unwrap().documents.keys().cloned().collect();
-        for (_, key) in keys.into_iter().filter(|(of, _)| of == app) {
-            if self.document_head(org, app, &key)?.is_some_and(|head| !visit(key, head)) {
-                break;
-            }
-        }
-        Ok(())
     }
 
     async fn genesis(&self, _: &OrgId, app: &AppId) -> Result<Genesis, String> {

@@ -5,23 +5,24 @@ use std::time::{Duration, Instant};
 
 use automerge::sync::{Message, State, SyncDoc};
 use automerge::transaction::Transactable;
-use automerge::{ActorId, Automerge, AutomergeError, ROOT, ReadDoc as _};
+use automerge::{ActorId, Automerge, AutomergeError, ChangeHash, ROOT, ReadDoc as _};
 use peat_gateway_mesh::json;
-use peat_gateway_state::Outcome;
 use peat_gateway_state::command::{
-    AppendChanges, DocumentBatch, EventBody, RowForm, SequencedEvent,
+    AppendChanges, DocumentBatch, EventBody, RowForm, SequencedEvent, SetHistoryRetention,
 };
-use peat_gateway_state::ids::OrgId;
-use peat_gateway_state::record::EventKind;
+use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::record::{EVENTS_KEPT, EventKind, HistoryRetention};
+use peat_gateway_state::{Command, Outcome};
 use prometheus::Registry;
 use serde_json::Value;
 
 use super::fake_journal::FakeJournal;
-use super::harness::{app, device, key};
-use crate::document::replica::materialize;
+use super::harness::{app, device, key, org, stored_json};
+use crate::document::replica::{Aging, Replica};
 use crate::document::stored::StoredDocument;
 use crate::document_message::DocumentMessage;
-use crate::journal::Journal;
+use crate::journal::proposer::Proposer;
+use crate::journal::{Journal, compaction, retention};
 use crate::metrics::Metrics;
 use crate::observation::Observation;
 use crate::observation::versions::Transport;
@@ -38,6 +39,12 @@ pub(super) struct Device {
     sync: State,
 }
 
+impl Device {
+    pub(super) fn heads(&self) -> Vec<ChangeHash> {
+        self.document.as_ref().map(Automerge::get_heads).unwrap_or_default()
+    }
+}
+
 pub(super) struct Fleet {
     pub devices: Vec<Device>,
     transport: Transport,
@@ -46,27 +53,34 @@ pub(super) struct Fleet {
     now: Instant,
     /// Numbers links, actors and tombstones.
     counter: u64,
+    /// The number of changes that devices have sent in sync messages.
+    pub changes_sent: usize,
 }
 
-fn org() -> OrgId {
-    OrgId::from_trusted("acme")
+fn proposer(journal: &FakeJournal) -> Proposer<FakeJournal> {
+    let metrics = Metrics::register(&Registry::new()).unwrap();
+    Proposer { org: org(), journal: journal.clone(), metrics }
 }
 
-fn observe(journal: &FakeJournal) -> Observation<FakeJournal> {
-    Observation::new(org(), app(), journal.clone(), Metrics::register(&Registry::new()).unwrap())
+fn observe(journal: &FakeJournal, aging: Aging) -> Observation<FakeJournal> {
+    let mut observation =
+        Observation::new(org(), app(), journal.clone(), proposer(journal).metrics);
+    observation.aging = aging;
+    observation
 }
 
 impl Fleet {
     /// Creates devices that are all offline.
-    pub(super) fn new(devices: usize, transport: Transport) -> Self {
+    pub(super) fn new(devices: usize, transport: Transport, aging: Aging) -> Self {
         let journal = FakeJournal::new();
         Self {
             devices: (0..devices).map(|_| Device::default()).collect(),
             transport,
-            observation: observe(&journal),
+            observation: observe(&journal, aging),
             journal,
             now: Instant::now(),
             counter: 0,
+            changes_sent: 0,
         }
     }
 
@@ -86,19 +100,29 @@ impl Fleet {
 
     /// Starts a new leader, to which no device is connected yet.
     pub(super) fn fail_over(&mut self) {
-        self.observation = observe(&self.journal);
+        self.observation = observe(&self.journal, self.observation.aging);
         self.devices.iter_mut().for_each(|device| device.link = None);
     }
 
     /// Writes a value on top of the device's history.
     pub(super) fn update(&mut self, at: usize, value: &str) {
+        self.write(at, value);
+        self.report(at, false);
+    }
+
+    /// Writes `count` distinct values, and reports them together.
+    pub(super) fn update_many(&mut self, at: usize, count: usize) {
+        (0..count).for_each(|_| self.write(at, &format!("value {}", self.counter)));
+        self.report(at, false);
+    }
+
+    fn write(&mut self, at: usize, value: &str) {
         self.counter += 1;
         let document = self.devices[at].document.get_or_insert_default();
         // The actor decides conflicts, so its order must not follow the order of the writes.
         let actor = self.counter.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
         document.set_actor(ActorId::from(actor.as_slice()));
         document.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "v", value)).unwrap();
-        self.report(at, false);
     }
 
     /// Writes a value as a new history.
@@ -144,12 +168,54 @@ impl Fleet {
         one.get_changes(&[]).iter().any(|change| other.get_change_by_hash(&change.hash()).is_some())
     }
 
+    /// Stores a checkpoint, so that the next leader knows only the heads.
+    pub(super) async fn checkpoint(&self) {
+        compaction::checkpoint_now(&proposer(&self.journal), &app(), &key(KEY)).await.unwrap();
+    }
+
+    /// Deletes as much of the history as retention may.
+    pub(super) async fn trim(&self) {
+        let retention = Some(HistoryRetention { age_ms: None, bytes: Some(1 << 30) });
+        let set = SetHistoryRetention { org_id: org(), expected_revision: None, retention };
+        self.journal.apply(Command::SetHistoryRetention(set));
+        let head = self.journal.document_head(&org(), &app(), &key(KEY)).unwrap().unwrap();
+        let floor = head.document_sequence.saturating_sub(EVENTS_KEPT);
+        retention::trim_now(&proposer(&self.journal), &app(), &key(KEY), floor).await.unwrap();
+    }
+
+    /// Returns the number of hashes in the change index.
+    pub(super) fn indexed(&self) -> usize {
+        self.journal.hashes(&app(), &key(KEY)).len()
+    }
+
+    /// Returns the hash of every change that an event has added to the document.
+    pub(super) fn added(&self) -> Vec<Hash32> {
+        let stored = self.journal.stored.lock().unwrap();
+        let added = stored.events.iter().flat_map(|(_, _, event)| match &event.body {
+            EventBody::Change { .. } => vec![event.change_hash],
+            EventBody::Extension { hashes, .. } => hashes.clone(),
+            _ => Vec::new(),
+        });
+        added.collect()
+    }
+
+    /// Returns the number of events for single changes.
+    pub(super) fn change_events(&self) -> usize {
+        let stored = self.journal.stored.lock().unwrap();
+        stored.events.iter().filter(|(_, _, event)| event.kind() == EventKind::Change).count()
+    }
+
+    /// Returns the memory that the observer has charged for the replica.
+    pub(super) fn replica_bytes(&self) -> usize {
+        self.observation.replica_bytes(&key(KEY))
+    }
+
     /// Lets time pass, and delivers the observer's probes until it has none left.
     pub(super) fn settle(&mut self) {
         for round in 0.. {
             assert!(round < 10, "the observer keeps probing");
             self.now += Duration::from_secs(3);
-            self.journal.stored.lock().unwrap().modified_at.clear();
+            self.journal.set_modified_at(&key(KEY), 0);
             let mut is_quiet = true;
             for at in 0..self.devices.len() {
                 let Some(link) = self.devices[at].link else { continue };
@@ -194,6 +260,7 @@ impl Fleet {
             let Some(payload) = to_device.pop_front() else { return };
             document.receive_sync_message(sync, Message::decode(&payload).unwrap()).unwrap();
             if let Some(message) = document.generate_sync_message(sync) {
+                self.changes_sent += message.changes.len();
                 let (link, payload) = (*link, message.encode().into());
                 let received = DocumentMessage::Sync { key: KEY.into(), payload, is_listed: false };
                 to_device.extend(self.deliver(link, received));
@@ -205,6 +272,9 @@ impl Fleet {
     /// Passes a message to the observer, commits its events, and returns its responses.
     fn deliver(&mut self, link: LinkId, received: DocumentMessage) -> VecDeque<bytes::Bytes> {
         self.observation.take(link, received, self.now).unwrap();
+        while let Some(due) = self.observation.deferred_until() {
+            self.observation.process_deferred(due.max(self.now)).unwrap();
+        }
         while let Some(item) = self.observation.next_item() {
             let events = item.events.into_iter().map(SequencedEvent::Inline).collect();
             let batch =
@@ -227,7 +297,7 @@ impl Fleet {
 
     /// Returns the value that the gateway shows; null if there is no document.
     pub(super) fn current_value(&self) -> Value {
-        json::document(&materialize(&self.stored()).unwrap())["v"].clone()
+        stored_json(&self.stored())["v"].clone()
     }
 
     /// Returns the value that a device holds; null if it has no document.
@@ -236,6 +306,11 @@ impl Fleet {
             .document
             .as_ref()
             .map_or(Value::Null, |one| json::document(one)["v"].clone())
+    }
+
+    /// Returns the heads of the state that a new leader would load.
+    pub(super) fn heads(&self) -> Vec<ChangeHash> {
+        Replica::load(Some(self.stored()), true).unwrap().heads()
     }
 
     pub(super) fn is_diverged(&self) -> bool {

@@ -7,12 +7,15 @@ use automerge::transaction::Transactable;
 use automerge::{ActorId, Automerge, ROOT};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId, PublicKey};
 use prometheus::Registry;
+use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::fake_journal::FakeJournal;
+use crate::document::replica::Replica;
+use crate::document::stored::StoredDocument;
 use crate::document_message::DocumentMessage;
 use crate::journal::pipeline::{self, Job, Notice};
 use crate::journal::proposer::{Proposer, RestartRequired};
@@ -36,6 +39,10 @@ pub(super) struct Harness {
     pub proposer: Proposer<FakeJournal>,
 }
 
+pub(super) fn org() -> OrgId {
+    OrgId::from_trusted("acme")
+}
+
 pub(super) fn app() -> AppId {
     AppId::from_trusted("alpha")
 }
@@ -57,11 +64,9 @@ impl Harness {
     /// Starts with an existing journal, as a new leader does.
     pub(super) fn over(journal: FakeJournal) -> Self {
         let metrics = Metrics::register(&Registry::new()).unwrap();
-        let org = OrgId::from_trusted("acme");
-        let mut observation =
-            Observation::new(org.clone(), app(), journal.clone(), metrics.clone());
+        let mut observation = Observation::new(org(), app(), journal.clone(), metrics.clone());
         observation.connect(LINK, device(1));
-        let proposer = Proposer { org, journal: journal.clone(), metrics };
+        let proposer = Proposer { org: org(), journal: journal.clone(), metrics };
         let (jobs, queue) = mpsc::channel(64);
         let (notices, notices_in) = mpsc::channel(pipeline::NOTICES_MAX);
         let pipeline =
@@ -122,6 +127,11 @@ impl Harness {
             .map(|reply| reply.document.to_string())
             .collect()
     }
+}
+
+/// Returns the JSON of a stored document.
+pub(super) fn stored_json(stored: &StoredDocument) -> Value {
+    Replica::load(Some(stored.clone()), true).unwrap().state().to_json()
 }
 
 /// Returns a document with `edits` changes.

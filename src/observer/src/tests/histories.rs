@@ -6,14 +6,19 @@ use serde_json::{Value, json};
 
 use super::fleet::Fleet;
 use super::random::Below as _;
+use crate::document::replica::Aging;
 use crate::observation::versions::Transport;
 
 const A: usize = 0;
 const B: usize = 1;
 const SEEDS: u64 = 300;
 
-fn fleets(devices: usize) -> [Fleet; 2] {
-    [Transport::Snapshot, Transport::Sync].map(|transport| Fleet::new(devices, transport))
+/// Returns a fleet for each transport, with young documents and with documents that are treated as old ones.
+fn fleets(devices: usize) -> impl Iterator<Item = Fleet> {
+    let old = Aging { automerge_changes_max: 0, window_changes: 1 };
+    [Transport::Snapshot, Transport::Sync].into_iter().flat_map(move |transport| {
+        [Aging::default(), old].map(|aging| Fleet::new(devices, transport, aging))
+    })
 }
 
 #[track_caller]
@@ -107,7 +112,7 @@ fn values_that_lost_in_a_merge_on_a_relay_are_delivered() {
 
 #[test]
 fn recreated_history_is_delivered_change_by_change() {
-    let mut fleet = Fleet::new(1, Transport::Sync);
+    let mut fleet = Fleet::new(1, Transport::Sync, Aging::default());
     fleet.connect(A);
     fleet.update(A, "old");
     fleet.disconnect(A);

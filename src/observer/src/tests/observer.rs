@@ -15,6 +15,7 @@ use peat_gateway_mesh::identity;
 use peat_gateway_mesh::json;
 use peat_gateway_mesh::node::{Change, MeshNode, NodeConfig};
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
+use peat_gateway_state::query;
 use peat_gateway_state::record::{EnrollmentPolicy, Formation, FormationStatus};
 use prometheus::Registry;
 use serde_json::{Value, json};
@@ -25,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use super::fake_journal::{FakeJournal, SECRET};
-use crate::document::replica::materialize;
+use crate::document::replica::load_automerge;
 use crate::journal::Journal;
 use crate::journal::proposer::Proposer;
 use crate::link::peer_errors::PeerErrors;
@@ -124,17 +125,15 @@ impl Observer {
 
     /// The journal's documents as JSON; deleted ones are null.
     pub(super) fn documents(&self) -> BTreeMap<String, Value> {
-        let keys: Vec<DocumentKey> = {
-            let stored = self.journal.stored.lock().unwrap();
-            stored.documents.keys().map(|(_, key)| key.clone()).collect()
-        };
+        let listed = query::documents(&*self.journal.view(), &org(), &app(), None, usize::MAX);
+        let keys: Vec<DocumentKey> = listed.unwrap().into_iter().map(|one| one.doc_id).collect();
         keys.into_iter()
             .map(|key| {
                 let stored = self.journal.stored_document(&org(), &app(), &key).unwrap().unwrap();
                 let value = if stored.deleted {
                     Value::Null
                 } else {
-                    json::content(&materialize(&stored).unwrap())
+                    json::content(&load_automerge(&stored).unwrap())
                 };
                 (key.to_string(), value)
             })

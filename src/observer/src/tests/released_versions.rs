@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::fake_journal::{FakeJournal, Mode, SECRET};
 use super::observer::{Observer, WAIT_TIMEOUT, app, node, org, put, static_peer};
-use crate::document::replica::materialize;
+use crate::document::replica::load_automerge;
 use crate::journal::Journal as _;
 
 /// A backlog size that exceeds a device's limit on open streams.
@@ -64,7 +64,7 @@ async fn backlog_larger_than_all_queues_arrives_and_its_progress_is_shown() {
 fn number_in(observer: &Observer, key: &str) -> Option<u64> {
     let key = DocumentKey::from_trusted(key);
     let stored = observer.journal.stored_document(&org(), &app(), &key).unwrap()?;
-    peat_gateway_mesh::json::content(&materialize(&stored).ok()?)["n"].as_u64()
+    peat_gateway_mesh::json::content(&load_automerge(&stored).ok()?)["n"].as_u64()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,8 +8,9 @@ use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::EventBody;
 use peat_gateway_state::record::EventKind;
 
-use super::harness::{Harness, LINK, app, key, written};
+use super::harness::{Harness, LINK, app, key, org, written};
 use crate::document_message::DocumentMessage;
+use crate::journal::Journal as _;
 
 const KEY: &str = "platforms:unit-1";
 
@@ -94,10 +95,8 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
     };
     harness.observation.take(LINK, tombstone.clone(), Instant::now()).unwrap();
     journal(&mut harness).await;
-    let deleted_at = |harness: &Harness, time: u64| {
-        let mut stored = harness.journal.stored.lock().unwrap();
-        stored.modified_at.insert((app(), key(KEY)), time);
-    };
+    let deleted_at =
+        |harness: &Harness, time: u64| harness.journal.set_modified_at(&key(KEY), time);
 
     // The device may not have received the tombstone yet.
     deleted_at(&harness, unix_ms());
@@ -109,7 +108,7 @@ async fn deleted_document_that_a_device_still_has_is_restored() {
     journal(&mut harness).await;
     assert_eq!(last_event(&harness).1, "{\"n\":2}");
     let is_deleted = |harness: &Harness| {
-        harness.journal.stored.lock().unwrap().documents[&(app(), key(KEY))].deleted
+        harness.journal.document_head(&org(), &app(), &key(KEY)).unwrap().unwrap().deleted
     };
     assert!(!is_deleted(&harness));
     // Devices resend their documents and tombstones indefinitely.

@@ -9,16 +9,16 @@ use automerge::{Automerge, Change, ChangeHash, ROOT, ReadDoc};
 use bytes::Bytes;
 use peat_gateway_mesh::json;
 use peat_gateway_state::command::{AppendChanges, DocumentBatch, RowForm, SequencedEvent};
-use peat_gateway_state::ids::{AppId, DocumentKey, Hash32, OrgId};
+use peat_gateway_state::ids::{AppId, DocumentKey, Hash32};
 use prometheus::Registry;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
 
 use super::fake_journal::FakeJournal;
-use super::harness::device;
+use super::harness::{device, org, stored_json};
 use super::random::Below as _;
 use crate::document::chunks;
-use crate::document::replica::materialize;
+use crate::document::replica::Aging;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 use crate::metrics::Metrics;
@@ -166,8 +166,10 @@ impl World {
 
     /// Simulates a new leader, which knows only the committed changes.
     fn failover(&mut self) {
+        let aging = self.observation.aging;
         self.observation =
             Observation::new(org(), self.app.clone(), self.journal.clone(), self.metrics.clone());
+        self.observation.aging = aging;
         for node in 0..self.nodes.len() {
             self.nodes[node].sent.clear();
             self.reconnect(node);
@@ -251,7 +253,10 @@ impl World {
         let has = |hash: &ChangeHash| {
             node.document.get_change_by_hash(hash).is_some() || node.lost.contains(hash)
         };
-        for hash in message.heads.iter().chain(&message.need).chain(last_sync(message)) {
+        // The last sync in an old document is a guess, which a device doesn't request.
+        let is_guess = self.observation.aging.automerge_changes_max == 0;
+        let last_sync = last_sync(message).filter(|_| !is_guess);
+        for hash in message.heads.iter().chain(&message.need).chain(last_sync) {
             assert!(has(hash), "a reply mentioned another device's change");
         }
     }
@@ -277,8 +282,7 @@ impl World {
             "committed = union of all devices"
         );
         let stored = self.journal.stored_document(&org(), &self.app, &self.document).unwrap();
-        let ours = stored.map(|stored| materialize(&stored).unwrap()).unwrap_or_default();
-        assert_eq!(json::document(&ours), json::document(&all));
+        assert_eq!(stored_json(&stored.unwrap_or_default()), json::document(&all));
         assert_eq!(
             self.journal.stored.lock().unwrap().events.len(),
             union.len(),
@@ -292,10 +296,6 @@ fn last_sync(message: &Message) -> impl Iterator<Item = &ChangeHash> {
     message.have.iter().flat_map(|have| &have.last_sync).filter(|hash| **hash != UNKNOWN_CHANGE)
 }
 
-fn org() -> OrgId {
-    OrgId::from_trusted("acme")
-}
-
 fn kinds(random: &mut SplitMix64) -> Vec<Kind> {
     let kinds = [Kind::Stock, Kind::SendsV2, Kind::Forgets];
     (0..=random.below(3)).map(|_| kinds[random.below(3) as usize]).collect()
@@ -303,10 +303,14 @@ fn kinds(random: &mut SplitMix64) -> Vec<Kind> {
 
 #[test]
 fn committed_changes_become_the_union_of_all_devices_and_nothing_is_relayed() {
-    for seed in 0..SEEDS {
+    for seed in 0..2 * SEEDS {
         println!("seed {seed}");
         let mut random = SplitMix64::seed_from_u64(seed ^ 0xfeed);
         let mut world = World::new(seed, &kinds(&mut random));
+        if seed >= SEEDS {
+            let window_changes = random.below(4) as usize;
+            world.observation.aging = Aging { automerge_changes_max: 0, window_changes };
+        }
         world.share_history();
         world.loss_percent = [0, 0, 5, 30][random.below(4) as usize];
         for _ in 0..random.below(60) {
@@ -443,10 +447,7 @@ fn a_history_that_comes_back_after_a_snapshot_replaced_it_replaces_the_snapshot(
     world.run_until_idle();
     let stored =
         world.journal.stored_document(&org(), &world.app, &world.document).unwrap().unwrap();
-    assert_eq!(
-        json::document(&materialize(&stored).unwrap()),
-        json::document(&world.nodes[0].document)
-    );
+    assert_eq!(stored_json(&stored), json::document(&world.nodes[0].document));
 }
 
 #[test]

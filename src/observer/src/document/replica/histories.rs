@@ -1,121 +1,220 @@
-//! Compares a replica with a version that a device holds, and replaces one history with another.
+//! Merges a version that a device holds into a replica, or replaces one history with another.
 
 use automerge::{Automerge, Change, ChangeHash};
-use peat_gateway_mesh::json;
+use peat_gateway_materialized::{SavedDocument, State};
 use peat_gateway_state::command::NewEvent;
 use peat_gateway_state::ids::Hash32;
 
-use super::{ApplyError, Replica, contents};
-use crate::document::event;
+use super::aging::Trimmed;
+use super::held::Held;
+use super::{ApplyError, EVENT_BYTES_MAX, Replica, check_event_size};
+use crate::document::version::Version;
+use crate::document::{chunks, event, graph};
+
+/// What can be built from a replica and some of a device's changes.
+pub(crate) enum Branch {
+    Version(Box<Version>),
+    /// Changes that only add to the replica's history.
+    Continuation(Vec<Change>),
+    /// The version builds on an earlier state, which a materialized replica doesn't have.
+    NeedsHistory,
+}
 
 impl Replica {
-    /// Wraps a version that a device sent.
-    pub(crate) fn of(document: Automerge) -> Self {
-        let (held, actors) = contents(&document);
-        Self { document, held, actors, ..Self::default() }
-    }
-
-    /// Builds the version that consists of the held changes up to `base`, and `changes` in causal order.
+    /// Builds the version with these `heads` from the held changes up to `base`, and `changes` in causal order.
     ///
     /// # Errors
     /// A change is invalid or exceeds a limit.
     pub(crate) fn branch(
         &self,
-        base: &[ChangeHash],
-        changes: Vec<Change>,
-    ) -> Result<Self, ApplyError> {
-        let start = match base {
-            [] => Automerge::new(),
-            _ => self.document.fork_at(base).map_err(|e| ApplyError::Invalid(e.to_string()))?,
+        heads: &[ChangeHash],
+        (base, changes): (Vec<ChangeHash>, Vec<Change>),
+    ) -> Result<Branch, ApplyError> {
+        let version = match &self.state {
+            _ if base.is_empty() => Version::of_changes(changes, self.aging.is_some())?,
+            State::Automerge(document) => {
+                Version::continuing(document.fork_at(&base).map_err(ApplyError::invalid)?, changes)?
+            }
+            State::Materialized(_) => {
+                let has_all = self.heads().iter().all(|head| base.contains(head));
+                return Ok(match has_all && is_plain_continuation(heads, &changes) {
+                    true => Branch::Continuation(changes),
+                    false => Branch::NeedsHistory,
+                });
+            }
         };
-        let mut version = Self::of(start);
-        version.apply_all(changes).1.map_or(Ok(version), Err)
+        Ok(Branch::Version(Box::new(version)))
     }
 
-    /// Returns the document's heads, sorted.
-    pub(crate) fn heads(&self) -> Vec<ChangeHash> {
-        self.document.get_heads()
-    }
-
-    /// Returns the first change of each history in the document.
-    pub(crate) fn roots(&self) -> Vec<ChangeHash> {
-        let changes = self.document.get_changes_meta(&[]);
-        changes.iter().filter(|change| change.deps.is_empty()).map(|change| change.hash).collect()
-    }
-
-    /// Returns the content as it is delivered to sinks.
-    pub(crate) fn content_text(&self) -> String {
-        json::content_text(&self.document)
-    }
-
-    /// Whether the document has never had content or a tombstone.
-    pub(crate) fn is_new(&self) -> bool {
-        self.held.is_empty() && !self.deleted
-    }
-
-    /// Whether some device holds a different version.
-    pub(crate) fn is_diverged(&self) -> bool {
-        !self.versions.alternatives.is_empty()
-    }
-
-    /// Whether this document has every change of `other`.
-    pub(crate) fn contains(&self, other: &Self) -> bool {
-        other.heads().iter().all(|head| self.holds(head))
-    }
-
-    /// Whether the two documents have a change in common.
-    pub(crate) fn shares_changes(&self, other: &Self) -> bool {
-        !self.held.is_disjoint(&other.held)
+    /// Returns the new changes of a saved document that only adds a little to a materialized replica's history.
+    /// That takes one scan, and rebuilds no earlier change.
+    pub(crate) fn continuation(&self, saved: &[u8]) -> Option<Vec<Change>> {
+        let State::Materialized(document) = &self.state else { return None };
+        let received = SavedDocument::read(saved).ok()?;
+        let changes = received.changes_after(document.heads()).ok()??;
+        let is_small = chunks::total_bytes(&changes) < saved.len();
+        (is_small && is_plain_continuation(received.heads(), &changes)).then_some(changes)
     }
 
     /// Whether [`Replica::replay`] accepts `version`: it either contains this document or is unrelated to
     /// it, and its other changes have never been journaled.
-    pub(crate) fn is_all_new(&self, version: &Self) -> bool {
+    pub(crate) fn is_all_new(&self, version: &Version) -> bool {
         (version.contains(self) || !version.shares_changes(self))
-            && self.replaced.is_disjoint(&version.held)
+            && self.replaced.is_disjoint(&version.hashes)
     }
 
     /// Records an alternative's changes as known, and returns those that this document lacks.
-    pub(crate) fn record_alternative(&mut self, version: &Self) -> Vec<Hash32> {
-        let missing: Vec<ChangeHash> = version.held.difference(&self.held).copied().collect();
+    pub(crate) fn record_alternative(&mut self, version: &Version) -> Vec<Hash32> {
+        // Its changes are either trimmed ones, which must not return to the index, or new ones, which get their own
+        // events when they are merged.
+        if self.predates_trim(version) {
+            return Vec::new();
+        }
+        let missing: Vec<ChangeHash> =
+            version.hashes.iter().filter(|hash| !self.holds(hash)).copied().collect();
         self.replaced.extend(&missing);
         event::sorted(&missing)
     }
 
-    /// Replaces the document with `version` and returns a snapshot. `is_known` is set if the version may
-    /// already have had an event.
+    /// Merges a later or concurrent version of the same history and returns its event. `hash` is the event's
+    /// change hash. `may_extend` is set if the cluster accepts an event with only the new changes.
+    ///
+    /// # Errors
+    /// The version is invalid or too large; the replica must be rebuilt.
+    pub(crate) fn merge(
+        &mut self,
+        version: Version,
+        hash: Hash32,
+        may_extend: bool,
+    ) -> Result<NewEvent, ApplyError> {
+        if self.is_new() {
+            return self.replace(version, hash);
+        }
+        let added = version.changes_missing_from(self);
+        // If there are many new changes, a snapshot is smaller, because they share its columns.
+        let is_extension = may_extend && chunks::total_bytes(&added) < self.bytes;
+        if !is_extension && version.contains(self) {
+            return self.replace(version, hash);
+        }
+        if let State::Materialized(_) = version.state {
+            self.materialize()?;
+        }
+        self.add_all(&added)?;
+        match &self.state {
+            State::Automerge(document) if !is_extension => {
+                self.snapshot_event(hash, document.save())
+            }
+            _ => self.extension_event(hash, &added),
+        }
+    }
+
+    /// Applies a [`Branch::Continuation`] as one event.
+    ///
+    /// # Errors
+    /// As [`Replica::merge`].
+    pub(crate) fn extend(
+        &mut self,
+        changes: &[Change],
+        hash: Hash32,
+    ) -> Result<NewEvent, ApplyError> {
+        self.add_all(changes)?;
+        self.extension_event(hash, changes)
+    }
+
+    /// Replaces the document with `version` and returns a snapshot with the change hash `hash`.
     ///
     /// # Errors
     /// The version is too large; the replica must be rebuilt.
     pub(crate) fn replace(
         &mut self,
-        version: Self,
-        is_known: bool,
+        version: Version,
+        hash: Hash32,
     ) -> Result<NewEvent, ApplyError> {
-        let Self { document, held, actors, .. } = version;
-        let new = held.difference(&self.held).copied().collect();
-        self.replaced.extend(self.held.drain());
-        self.replaced.retain(|hash| !held.contains(hash));
-        (self.document, self.held, self.actors, self.deleted) = (document, held, actors, false);
-        let hash =
-            if is_known { event::unique_hash() } else { event::snapshot_hash(&self.heads()) };
-        self.snapshot_event(hash, new)
+        let saved = version.save();
+        let Version { state, nodes, hashes, actors, .. } = version;
+        self.replaced.extend(self.held.hashes().difference(&hashes));
+        self.replaced.retain(|hash| !hashes.contains(hash));
+        self.held = match state {
+            State::Automerge(_) => Held::of_hashes(hashes),
+            State::Materialized(_) => Held::of_nodes(nodes),
+        };
+        (self.state, self.actors, self.deleted) = (state, actors, false);
+        (self.trimmed, self.declined_at_changes) = (Trimmed::Nothing, 0);
+        self.snapshot_event(hash, saved)
     }
 
     /// Replaces the document with `version` change by change, so that every value has an event.
-    /// An unrelated history starts with a snapshot, which resets what consumers have built.
+    /// An unrelated history starts with a snapshot, which resets what consumers have built. `may_repeat` is set if
+    /// that snapshot may already have had an event.
     ///
     /// # Errors
     /// As [`Replica::replace`].
-    pub(crate) fn replay(&mut self, version: &Self) -> Result<Vec<NewEvent>, ApplyError> {
+    pub(crate) fn replay(
+        &mut self,
+        version: &Version,
+        may_repeat: bool,
+    ) -> Result<Vec<NewEvent>, ApplyError> {
         let mut events = Vec::new();
-        let mut changes = version.document.get_changes(&[]);
+        let mut changes = version.changes_missing_from(self);
         if !version.shares_changes(self) && !changes.is_empty() {
-            let first = self.branch(&[], vec![changes.remove(0)])?;
-            events.push(self.replace(first, false)?);
+            let first = Version::continuing(Automerge::new(), vec![changes.remove(0)])?;
+            let hash = event::version_hash(&first.heads(), may_repeat);
+            events.push(self.replace(first, hash)?);
         }
         let (rest, failure) = self.apply_all(changes);
         events.extend(rest);
         failure.map_or(Ok(events), Err)
     }
+
+    /// Applies new changes in causal order, without patches.
+    fn add_all(&mut self, changes: &[Change]) -> Result<(), ApplyError> {
+        match &mut self.state {
+            State::Automerge(document) => {
+                document.apply_changes(changes.iter().cloned()).map_err(ApplyError::invalid)?;
+                changes.iter().for_each(|change| self.held.insert(change.hash()));
+            }
+            State::Materialized(document) => {
+                changes.iter().try_for_each(|change| document.apply(change))?;
+                changes.iter().for_each(|change| self.held.push(graph::Node::of(change)));
+            }
+        }
+        for change in changes {
+            self.count(change);
+            self.replaced.remove(&change.hash());
+        }
+        Ok(())
+    }
+
+    /// Returns the event of a document that has grown by `added`.
+    pub(super) fn extension_event(
+        &self,
+        hash: Hash32,
+        added: &[Change],
+    ) -> Result<NewEvent, ApplyError> {
+        let event = event::of_extension(&self.state, hash, added, |dep| self.is_indexed(dep));
+        check_event_size("document", event)
+    }
+
+    /// Returns the event of the whole document, whose changes are all in memory.
+    pub(super) fn snapshot_event(
+        &mut self,
+        hash: Hash32,
+        saved: Vec<u8>,
+    ) -> Result<NewEvent, ApplyError> {
+        if saved.len() > EVENT_BYTES_MAX {
+            return Err(ApplyError::EventTooLarge { what: "document", bytes: saved.len() });
+        }
+        self.bytes = saved.len();
+        // Not only the new hashes: retention may have removed others from the index.
+        let hashes = self.held.hashes().iter().copied().collect();
+        check_event_size("document", event::of_snapshot(&self.state, hash, hashes, saved))
+    }
+}
+
+/// Whether changes that build on all of a replica's heads bring in neither another history nor a branch, which
+/// would need the rule for unrelated histories or a report of the losing values.
+fn is_plain_continuation(heads: &[ChangeHash], changes: &[Change]) -> bool {
+    heads.len() == 1
+        && !changes.is_empty()
+        && changes.iter().all(|change| !change.deps().is_empty())
 }

@@ -1,20 +1,29 @@
 //! A formation's in-memory copy of one document, with both committed and pending changes.
 
+mod aging;
+mod changes;
+mod held;
 mod histories;
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::HashSet;
+use std::fmt::Display;
 
 use automerge::sync::{BloomFilter, Have};
-use automerge::{Automerge, Change, ChangeHash, PatchLog};
+use automerge::{Automerge, ChangeHash};
+use peat_gateway_materialized::State;
 use peat_gateway_state::command::{NewEvent, STAGED_BYTES_MAX};
 use peat_gateway_state::ids::Hash32;
 use peat_gateway_state::record::Divergence;
 use thiserror::Error;
 
-use super::chunks::{self, ChunkError, patches};
-use super::event;
-use super::images::{self, ImageRecorder, MESSAGE_IMAGE_BYTES_MAX};
+use super::chunks::{self, ChunkError};
+use super::images::ImageRecorder;
 use super::stored::StoredDocument;
+use super::{event, graph};
+pub(crate) use aging::Aging;
+use aging::{ReplacedHashes, Trimmed};
+use held::Held;
+pub(crate) use histories::Branch;
 
 /// A replica's fixed memory overhead, as measured with thousands of small documents.
 const REPLICA_BYTES_FIXED: usize = 24 << 10;
@@ -27,10 +36,8 @@ const MEMORY_PER_CHANGE_BYTES: usize = 256;
 const MEMORY_PER_HASH_BYTES: usize = 56;
 /// Maximum size of a change or saved form that can be journaled.
 pub(crate) const EVENT_BYTES_MAX: usize = 16 << 20;
-/// Maximum total size of the patches of one message's changes. The remaining changes are skipped.
-const MESSAGE_PATCHES_BYTES_MAX: usize = 128 << 20;
-/// Maximum memory for a document's clocks. A change that would exceed it is rejected. Released peat-mesh
-/// versions create a new actor for each update, and so reach the limit after 46,000 updates.
+/// Maximum memory for an Automerge document's clocks. Released peat-mesh versions create a new actor for each update,
+/// and so would reach it after 46,000 updates. Before cluster version 8, a change that exceeds it is rejected.
 const CLOCKS_BYTES_MAX: usize = 512 << 20;
 
 /// Why a received change or snapshot can't be added to the document.
@@ -56,38 +63,60 @@ pub(crate) enum ApplyError {
     Invalid(String),
 }
 
+impl ApplyError {
+    pub(super) fn invalid(error: impl Display) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
+
 impl From<ChunkError> for ApplyError {
     fn from(error: ChunkError) -> Self {
         match error {
             ChunkError::TooLarge(_) => Self::DecodeLimit(error),
-            _ => Self::Invalid(error.to_string()),
+            _ => Self::invalid(error),
         }
     }
 }
 
-/// A loaded Automerge document, with the hashes of the changes that it holds or has replaced.
+impl From<peat_gateway_materialized::ApplyError> for ApplyError {
+    fn from(error: peat_gateway_materialized::ApplyError) -> Self {
+        match error {
+            peat_gateway_materialized::ApplyError::PatchesTooLarge(bytes) => {
+                Self::EventTooLarge { what: "change", bytes }
+            }
+            peat_gateway_materialized::ApplyError::Invalid(reason) => Self::invalid(reason),
+        }
+    }
+}
+
+/// A loaded document, with the hashes of the changes that it holds or has replaced.
 #[derive(Default)]
 pub(crate) struct Replica {
-    document: Automerge,
-    /// Hashes of the changes in `document`.
-    held: HashSet<ChangeHash>,
-    /// Hashes that were committed but are not in `document`, because they were replaced or belong to an
+    state: State,
+    held: Held,
+    /// Hashes that were committed but are not in the document, because they were replaced or belong to an
     /// alternative.
     replaced: HashSet<ChangeHash>,
-    /// Whether `replaced` includes the changes replaced before this replica was loaded. Only replies need
-    /// those hashes, and latest-only documents, which are replaced often, get no replies.
-    knows_replaced: bool,
+    replaced_hashes: ReplacedHashes,
+    trimmed: Trimmed,
+    /// `None` while the document must stay in Automerge.
+    aging: Option<Aging>,
+    /// The number of changes at which materializing would have taken too much memory.
+    declined_at_changes: usize,
     /// IDs of the tombstones accepted since the replica was loaded.
     events: HashSet<Hash32>,
     deleted: bool,
     /// The recorded holders of this version, and the alternatives if the document is diverged.
     pub(crate) versions: Divergence,
+    /// The heads of the alternatives that [predate a trim](Replica::predates_trim), and so can't become current.
+    pub(crate) unverifiable: HashSet<Vec<Hash32>>,
     /// Adds images to the document's events.
     pub(crate) images: ImageRecorder,
-    /// The number of actors that have changed `document`.
+    /// The number of actors that have changed the document, while it is in Automerge.
     actors: usize,
     /// The ticket of this document's newest item in the pipeline.
     pub(crate) newest_ticket: u64,
+    /// The size of the stored history.
     bytes: usize,
 }
 
@@ -95,15 +124,32 @@ impl Replica {
     /// Builds a replica from the committed document.
     ///
     /// # Errors
-    /// The stored bytes are not a valid Automerge document. Nothing is then sent or accepted for it.
-    pub(crate) fn load(stored: Option<StoredDocument>) -> Result<Self, ApplyError> {
+    /// The stored bytes are not a valid document. Nothing is then sent or accepted for it.
+    pub(crate) fn load(
+        stored: Option<StoredDocument>,
+        may_materialize: bool,
+    ) -> Result<Self, ApplyError> {
         let Some(stored) = stored else {
-            return Ok(Self { knows_replaced: true, ..Self::default() });
+            return Ok(Self { replaced_hashes: ReplacedHashes::All, ..Self::default() });
         };
-        let document = materialize(&stored)?;
-        let (held, actors) = contents(&document);
+        let state = match may_materialize {
+            true => State::load(&stored.base, stored.changes.iter().map(Vec::as_slice))
+                .map_err(ApplyError::invalid)?,
+            false => State::Automerge(Box::new(load_automerge(&stored)?)),
+        };
+        let (held, actors) = match &state {
+            State::Automerge(document) => {
+                let (nodes, actors) = graph::of_document(document);
+                (Held::of_hashes(nodes.iter().map(|node| node.hash).collect()), actors)
+            }
+            State::Materialized(_) => (Held::of_heads(state.heads()), 0),
+        };
         Ok(Self {
-            document,
+            state,
+            // `State::load` has just decided against materializing.
+            declined_at_changes: Some(held.hashes().len())
+                .filter(|changes| *changes > peat_gateway_materialized::LONG_HISTORY_CHANGES)
+                .unwrap_or(0),
             held,
             deleted: stored.deleted,
             versions: stored.versions,
@@ -113,38 +159,22 @@ impl Replica {
         })
     }
 
-    /// Whether the change is part of the document.
+    /// Whether the change is part of the document. An old change must have been [recalled](Replica::recall).
     pub(crate) fn holds(&self, hash: &ChangeHash) -> bool {
         self.held.contains(hash)
     }
 
-    /// Whether the change is part of the document or of a history that was replaced.
+    /// Whether the change is part of the document or of a history that was replaced, or is an alternative's head.
     pub(crate) fn knows(&self, hash: &ChangeHash) -> bool {
-        self.held.contains(hash) || self.replaced.contains(hash)
+        let mut alternatives = self.versions.alternatives.iter();
+        self.held.contains(hash)
+            || self.replaced.contains(hash)
+            || alternatives.any(|one| one.heads.contains(&Hash32(hash.0)))
     }
 
-    /// Whether [`Replica::record_committed`] must be called before building replies.
-    pub(crate) fn needs_replaced_hashes(&self) -> bool {
-        !self.knows_replaced
-    }
-
-    /// Records the hashes of every committed change of the document, including replaced changes.
-    pub(crate) fn record_committed(&mut self, hashes: &[Hash32]) {
-        let hashes = hashes.iter().map(|hash| ChangeHash(hash.0));
-        self.replaced.extend(hashes.filter(|hash| !self.held.contains(hash)));
-        self.knows_replaced = true;
-    }
-
-    /// Drops the replaced hashes once all of the replica's events are committed. A document that is
-    /// replaced often would otherwise exhaust memory.
-    pub(crate) fn trim(&mut self, committed: u64) {
-        if self.newest_ticket <= committed && !self.replaced.is_empty() {
-            self.replaced = HashSet::new();
-            self.knows_replaced = false;
-        }
-        if self.newest_ticket <= committed {
-            self.events = HashSet::new();
-        }
+    /// Whether `apply` can find a dependency in the change index. Retention may have removed an old one.
+    fn is_indexed(&self, dep: &ChangeHash) -> bool {
+        !self.is_trimmed() || !self.held.is_recalled(dep)
     }
 
     /// Returns the hashes of changes that were replaced and are no longer in the document.
@@ -157,13 +187,38 @@ impl Replica {
         self.deleted
     }
 
+    /// Whether the document has never had content or a tombstone.
+    pub(crate) fn is_new(&self) -> bool {
+        self.held.hashes().is_empty() && !self.deleted
+    }
+
+    /// Whether some device holds a different version.
+    pub(crate) fn is_diverged(&self) -> bool {
+        !self.versions.alternatives.is_empty()
+    }
+
+    /// Returns the document, including changes that aren't committed yet.
+    pub(crate) fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Returns the document's heads, sorted.
+    pub(crate) fn heads(&self) -> Vec<ChangeHash> {
+        self.state.heads()
+    }
+
     /// Returns the estimated memory usage that counts against the node's budget.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let clocks = clocks_bytes(self.held.len(), self.actors);
-        let history = self.held.len() * MEMORY_PER_CHANGE_BYTES
+        let changes = self.held.hashes().len();
+        let content = match &self.state {
+            State::Automerge(_) => {
+                self.bytes * MEMORY_PER_STORED_BYTE + clocks_bytes(changes, self.actors)
+            }
+            State::Materialized(document) => document.memory_bytes(),
+        };
+        let history = changes * MEMORY_PER_CHANGE_BYTES
             + (self.replaced.len() + self.events.len()) * MEMORY_PER_HASH_BYTES;
-        let content = self.bytes * MEMORY_PER_STORED_BYTE + self.images.bytes();
-        REPLICA_BYTES_FIXED + content + history + clocks
+        REPLICA_BYTES_FIXED + content + self.images.bytes() + history
     }
 
     /// Sets whether the document's next events get images.
@@ -171,165 +226,37 @@ impl Replica {
         match (is_needed, self.images.is_on()) {
             (true, true) => {}
             (true, false) if self.deleted || self.is_new() => self.images = ImageRecorder::Absent,
-            (true, false) => self.images = ImageRecorder::of(&self.document),
+            (true, false) => self.images = ImageRecorder::of(&self.state),
             (false, _) => self.images = ImageRecorder::Off,
         }
     }
 
-    /// Returns the document, including changes that aren't committed yet.
-    pub(crate) fn document(&self) -> &Automerge {
-        &self.document
-    }
-
     /// Returns a Bloom filter of the held changes that aren't ancestors of `since`, plus the hashes
-    /// in `besides`.
+    /// in `besides`. The filter of a partial replica lacks older changes, which a device then resends.
     pub(crate) fn filter_since(
         &self,
         since: &[ChangeHash],
         besides: Option<&HashSet<ChangeHash>>,
     ) -> Have {
-        let mut hashes: Vec<ChangeHash> = if since == self.document.get_heads() {
-            Vec::new()
-        } else if since.is_empty() {
-            self.held.iter().copied().collect()
-        } else {
-            self.document.get_changes_meta(since).iter().map(|change| change.hash).collect()
+        let heads = self.heads();
+        let mut hashes: Vec<ChangeHash> = match &self.state {
+            _ if since == heads => Vec::new(),
+            _ if since.is_empty() => self.held.hashes().iter().copied().collect(),
+            State::Automerge(document) => {
+                document.get_changes_meta(since).iter().map(|change| change.hash).collect()
+            }
+            State::Materialized(_) => self.held.after(since, &heads),
         };
         hashes.extend(besides.into_iter().flatten());
         Have { last_sync: since.to_vec(), bloom: BloomFilter::from_hashes(hashes.iter()) }
     }
 
-    /// Applies changes and returns their events. The changes must be in causal order, with no missing
-    /// ancestors.
-    ///
-    /// A change that is already held produces no event. On error, the events of the preceding changes are
-    /// returned as well.
-    pub(crate) fn apply_all(
-        &mut self,
-        changes: Vec<Change>,
-    ) -> (Vec<NewEvent>, Option<ApplyError>) {
-        let mut events = Vec::new();
-        let (mut patches_bytes, mut image_bytes) = (0, 0);
-        let mut is_history_restored = false;
-        let mut failure = None;
-        for change in changes {
-            if self.holds(&change.hash()) {
-                continue;
-            }
-            match self.apply_one(&change, patches_bytes) {
-                Ok(Some(mut event)) => {
-                    if self.images.is_on() && image_bytes < MESSAGE_IMAGE_BYTES_MAX {
-                        image_bytes += event.images.insert(images::after(&self.document)).bytes();
-                    }
-                    patches_bytes += event.patches.len();
-                    events.push(event);
-                }
-                Ok(None) => is_history_restored = true,
-                Err(error) => {
-                    failure = Some(error);
-                    break;
-                }
-            }
-        }
-        if is_history_restored {
-            // A new change depends on a history that a snapshot had replaced, which restores that history.
-            // The restored changes are already known, so only a snapshot can deliver the merged document to
-            // the state and the sinks. The snapshot covers the new changes too.
-            let hashes = self.held.iter().copied().collect();
-            match self.snapshot_event(event::unique_hash(), hashes) {
-                Ok(snapshot) => events = vec![snapshot],
-                Err(error) => {
-                    // If these changes were journaled without their ancestors, they would be permanently
-                    // missing from the document.
-                    events.clear();
-                    failure = Some(error);
-                }
-            }
-        }
-        (events, failure)
-    }
-
-    /// Applies a change and returns its event, or `None` if it belongs to a replaced history.
-    ///
-    /// `patches_bytes` is the size of the patches of the message's earlier changes.
-    fn apply_one(
-        &mut self,
-        change: &Change,
-        patches_bytes: usize,
-    ) -> Result<Option<NewEvent>, ApplyError> {
-        let bytes = change.raw_bytes().len();
-        if bytes > EVENT_BYTES_MAX {
-            return Err(ApplyError::TooLarge(bytes));
-        }
-        if patches_bytes > MESSAGE_PATCHES_BYTES_MAX {
-            return Err(ChunkError::TooLarge("more patches than allowed per message").into());
-        }
-        let actors = self.actors + usize::from(change.seq() == 1);
-        if clocks_bytes(self.held.len() + 1, actors) > CLOCKS_BYTES_MAX {
-            return Err(ChunkError::TooLarge("too many actors for this number of changes").into());
-        }
-        patches::check_size(&self.document, change)?;
-        let before = event::Storage::of(&self.document);
-        let mut log = PatchLog::active();
-        self.document
-            .apply_changes_log_patches([change.clone()], &mut log)
-            .map_err(|error| ApplyError::Invalid(error.to_string()))?;
-        self.held.insert(change.hash());
-        self.actors = actors;
-        self.bytes += bytes;
-        if self.replaced.remove(&change.hash()) {
-            return Ok(None);
-        }
-        let patches = self.document.make_patches(&mut log);
-        check_event_size("change", event::of_change((before, &self.document), change, &patches))
-            .map(Some)
-    }
-
-    /// Merges a later or concurrent version of the same history and returns its event. `hash` is the event's
-    /// change hash. `may_extend` is set if the cluster accepts an event with only the new changes.
-    pub(crate) fn apply_snapshot(
-        &mut self,
-        mut received: Self,
-        hash: Hash32,
-        may_extend: bool,
-    ) -> Result<NewEvent, ApplyError> {
-        let heads_before = self.document.get_heads();
-        let new: Vec<ChangeHash> = received.held.difference(&self.held).copied().collect();
-        if received.contains(self) {
-            (self.document, self.held, self.actors) =
-                (received.document, received.held, received.actors);
-        } else {
-            self.document
-                .merge(&mut received.document)
-                .map_err(|error| ApplyError::Invalid(error.to_string()))?;
-            (self.held, self.actors) = contents(&self.document);
-        }
-        for hash in &new {
-            self.replaced.remove(hash);
-        }
-        if may_extend && !heads_before.is_empty() {
-            let added = self.document.get_changes(&heads_before);
-            let bytes: usize = added.iter().map(|change| change.raw_bytes().len()).sum();
-            // If there are many new changes, a snapshot is smaller, because they share its columns.
-            if bytes < self.bytes {
-                self.bytes += bytes;
-                return check_event_size(
-                    "document",
-                    event::of_extension(&self.document, hash, &added),
-                );
-            }
-        }
-        self.snapshot_event(hash, new)
-    }
-
     /// Marks the document deleted.
     pub(crate) fn delete(&mut self) {
-        self.document = Automerge::new();
-        self.replaced.extend(self.held.drain());
-        self.deleted = true;
+        self.replaced.extend(std::mem::take(&mut self.held).hashes());
+        (self.state, self.trimmed, self.deleted) = (State::default(), Trimmed::Nothing, true);
         self.versions = Divergence::default();
-        self.actors = 0;
-        self.bytes = 0;
+        (self.actors, self.bytes) = (0, 0);
     }
 
     /// Records a tombstone's ID. Returns whether it is new to this replica.
@@ -341,27 +268,14 @@ impl Replica {
     pub(crate) fn has_event(&self, id: &Hash32) -> bool {
         self.events.contains(id)
     }
-
-    /// Returns a snapshot event. `hashes` lists the changes that the cluster may not know yet.
-    fn snapshot_event(
-        &mut self,
-        hash: Hash32,
-        hashes: Vec<ChangeHash>,
-    ) -> Result<NewEvent, ApplyError> {
-        let saved = self.document.save();
-        if saved.len() > EVENT_BYTES_MAX {
-            return Err(ApplyError::EventTooLarge { what: "document", bytes: saved.len() });
-        }
-        self.bytes = saved.len();
-        check_event_size("document", event::of_snapshot(&self.document, hash, hashes, saved))
-    }
 }
 
-/// Returns the hashes of a document's changes, and how many actors made them.
-fn contents(document: &Automerge) -> (HashSet<ChangeHash>, usize) {
-    let changes = document.get_changes_meta(&[]);
-    let actors = changes.iter().filter(|change| change.seq == 1).count();
-    (changes.iter().map(|change| change.hash).collect(), actors)
+/// Rejects a history that would take too much memory in Automerge.
+pub(super) fn check_clocks(changes: usize, actors: usize) -> Result<(), ApplyError> {
+    if clocks_bytes(changes, actors) > CLOCKS_BYTES_MAX {
+        return Err(ChunkError::TooLarge("too many actors for this number of changes").into());
+    }
+    Ok(())
 }
 
 /// Returns the memory used by a document's clocks. Automerge keeps four bytes per actor for every
@@ -382,55 +296,19 @@ pub(crate) fn check_event_size(
     Ok(event)
 }
 
-/// Builds an Automerge document from the stored base and changes.
-pub(crate) fn materialize(stored: &StoredDocument) -> Result<Automerge, ApplyError> {
-    let invalid = |error: &dyn std::fmt::Display| ApplyError::Invalid(error.to_string());
+/// Builds an Automerge document from a stored base and changes. The base must not be a checkpoint.
+pub(crate) fn load_automerge(stored: &StoredDocument) -> Result<Automerge, ApplyError> {
     let mut document = if stored.base.is_empty() {
         Automerge::new()
     } else {
-        Automerge::load(&stored.base).map_err(|error| invalid(&error))?
+        Automerge::load(&stored.base).map_err(ApplyError::invalid)?
     };
     let mut changes = Vec::new();
     for bytes in &stored.changes {
         changes.extend(chunks::stored_changes(bytes)?);
     }
-    document.apply_changes(changes).map_err(|error| invalid(&error))?;
+    document.apply_changes(changes).map_err(ApplyError::invalid)?;
     Ok(document)
-}
-
-/// Splits changes into two lists: applicable changes in causal order, and changes with missing
-/// ancestors.
-pub(crate) fn causal_order(
-    changes: Vec<Change>,
-    holds: impl Fn(&ChangeHash) -> bool,
-) -> (Vec<Change>, Vec<Change>) {
-    let mut slots: Vec<Option<Change>> = Vec::with_capacity(changes.len());
-    let mut seen = HashSet::new();
-    slots.extend(changes.into_iter().filter(|change| seen.insert(change.hash())).map(Some));
-    let mut missing = vec![0_usize; slots.len()];
-    let mut dependents: HashMap<ChangeHash, Vec<usize>> = HashMap::new();
-    let mut next = VecDeque::new();
-    for (at, change) in slots.iter().flatten().enumerate() {
-        for dep in change.deps().iter().filter(|dep| !holds(dep)) {
-            dependents.entry(*dep).or_default().push(at);
-            missing[at] += 1;
-        }
-        if missing[at] == 0 {
-            next.push_back(at);
-        }
-    }
-    let mut ready = Vec::with_capacity(slots.len());
-    while let Some(at) = next.pop_front() {
-        let Some(change) = slots[at].take() else { continue };
-        for dependent in dependents.remove(&change.hash()).into_iter().flatten() {
-            missing[dependent] -= 1;
-            if missing[dependent] == 0 {
-                next.push_back(dependent);
-            }
-        }
-        ready.push(change);
-    }
-    (ready, slots.into_iter().flatten().collect())
 }
 
 #[cfg(test)]
@@ -439,6 +317,7 @@ mod tests {
     use automerge::{AutoCommit, ROOT};
 
     use super::*;
+    use crate::document::version::Version;
 
     #[test]
     fn actors_of_merged_documents_count_once() {
@@ -452,10 +331,10 @@ mod tests {
         for number in 0..3 {
             theirs.put(ROOT, "c", number).unwrap();
             let snapshot = Automerge::load(&theirs.save()).unwrap();
-            replica.apply_snapshot(Replica::of(snapshot), Hash32([0; 32]), true).unwrap();
+            replica.merge(Version::of(snapshot), Hash32([0; 32]), true).unwrap();
         }
         assert_eq!(replica.actors, actors + 1);
-        assert_eq!(replica.held.len(), 5);
+        assert_eq!(replica.held.hashes().len(), 5);
     }
 
     #[test]
@@ -470,5 +349,9 @@ mod tests {
         let (events, failure) = replica.apply_all(document.get_changes(&[]));
         assert_eq!(events.len(), 15, "the sixteenth change has a clock");
         assert!(failure.unwrap().to_string().contains("actors"));
+
+        replica.begin_message(Some(Aging::default()), 0);
+        let (events, failure) = replica.apply_all(document.get_changes(&[]));
+        assert!(events.len() == 5 && failure.is_none(), "a materialized document has no clocks");
     }
 }

@@ -1,0 +1,150 @@
+//! Records which device holds which version of a document, and tells sinks when they differ. (ADR 0040)
+
+use automerge::ChangeHash;
+use peat_gateway_cdc::versions::summary;
+use peat_gateway_state::ids::{DocumentKey, Hash32, PublicKey};
+use peat_gateway_state::record::{
+    ALTERNATIVE_BYTES_MAX, ALTERNATIVES_MAX, Alternative, Divergence, HOLDERS_MAX,
+};
+
+use super::Observation;
+use super::versions::{Origin, VersionError};
+use crate::document::event;
+use crate::document::replica::{Replica, check_event_size};
+use crate::document::rule::Position;
+use crate::document::version::Version;
+use crate::journal::Journal;
+
+impl<J: Journal> Observation<J> {
+    /// Records a version as an alternative to the current one.
+    pub(super) fn diverge(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        version: &Version,
+    ) -> Result<(), VersionError> {
+        let Origin { device, document, .. } = origin;
+        let mut next = replica.versions.clone();
+        remove_holders(&mut next, |holder| *holder == device);
+        next.holders = self.other_holders(document, replica, device);
+        let heads = event::sorted(&version.heads());
+        match next.alternatives.iter_mut().find(|one| one.heads == heads) {
+            Some(same) => set_holder(&mut same.holders, device, true),
+            None => {
+                let content = Some(version.content_text());
+                next.alternatives.push(Alternative { heads, holders: vec![device], content });
+            }
+        }
+        self.holdings.settle(document, device, Position::Alternative);
+        let hashes = replica.record_alternative(version);
+        self.record_versions(origin, replica, next, hashes)
+    }
+
+    /// Records which known version a device holds now.
+    pub(super) fn move_holder(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        position: Position,
+        heads: &[ChangeHash],
+    ) -> Result<(), VersionError> {
+        let Origin { device, document, .. } = origin;
+        self.holdings.settle(document, device, position);
+        if !replica.is_diverged() {
+            return Ok(());
+        }
+        let mut next = replica.versions.clone();
+        let heads = event::sorted(heads);
+        for alternative in &mut next.alternatives {
+            set_holder(&mut alternative.holders, device, alternative.heads == heads);
+        }
+        set_holder(&mut next.holders, device, position == Position::Current);
+        if next.holders.is_empty() {
+            next.holders = self.other_holders(document, replica, device);
+        }
+        self.record_versions(origin, replica, next, Vec::new())
+    }
+
+    /// Enqueues an event if the document is or was diverged, and its versions or holders have changed.
+    pub(super) fn record_versions(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        mut next: Divergence,
+        hashes: Vec<Hash32>,
+    ) -> Result<(), VersionError> {
+        // An alternative that has been merged into the current version is no longer a divergence.
+        let is_held = |head: &Hash32| replica.holds(&ChangeHash(head.0));
+        for merged in next.alternatives.extract_if(.., |one| one.heads.iter().all(is_held)) {
+            for holder in merged.holders {
+                self.holdings.of(origin.document, holder).position = Position::Current;
+                set_holder(&mut next.holders, holder, true);
+            }
+        }
+        next.alternatives.retain(|alternative| !alternative.holders.is_empty());
+        next.alternatives.drain(..next.alternatives.len().saturating_sub(ALTERNATIVES_MAX));
+        if next == replica.versions || next.alternatives.is_empty() && !replica.is_diverged() {
+            return Ok(());
+        }
+        self.enqueue_versions(origin, replica, next.clone(), &next, hashes)
+    }
+
+    /// Enqueues an event that records `next` in the state, and shows sinks `published`.
+    pub(super) fn enqueue_versions(
+        &mut self,
+        origin: Origin<'_>,
+        replica: &mut Replica,
+        mut next: Divergence,
+        published: &Divergence,
+        hashes: Vec<Hash32>,
+    ) -> Result<(), VersionError> {
+        let (heads, content) = (event::sorted(&replica.heads()), replica.state().content_text());
+        let name = |device: &PublicKey| self.journal.device_name(&self.org, &self.app, device);
+        let summary = summary((&heads, &content), published, name)?;
+        for alternative in &mut next.alternatives {
+            alternative.content.take_if(|content| content.len() > ALTERNATIVE_BYTES_MAX);
+        }
+        let event = event::of_versions((replica.state(), content), hashes, next.clone(), summary);
+        let event = check_event_size("diverged document", event)?;
+        self.enqueue(origin.link, origin.document, replica, vec![event]);
+        next.holders.truncate(if next.alternatives.is_empty() { 1 } else { HOLDERS_MAX });
+        replica.versions = next;
+        Ok(())
+    }
+
+    /// Returns the recorded and the connected holders of the current version, without `device`.
+    pub(super) fn other_holders(
+        &self,
+        document: &DocumentKey,
+        replica: &Replica,
+        device: PublicKey,
+    ) -> Vec<PublicKey> {
+        let seen = self.holdings.of_current(document).filter(|holder| self.is_connected(holder));
+        let mut holders = Vec::new();
+        let all = replica.versions.holders.iter().copied().chain(seen);
+        for holder in all.filter(|holder| *holder != device).take(2 * HOLDERS_MAX) {
+            set_holder(&mut holders, holder, true);
+        }
+        holders
+    }
+
+    pub(super) fn is_connected(&self, device: &PublicKey) -> bool {
+        self.links.values().any(|state| state.peer == *device)
+    }
+}
+
+/// Adds a device to the holders of a version, as long as there is room, or removes it.
+fn set_holder(holders: &mut Vec<PublicKey>, device: PublicKey, holds: bool) {
+    if !holds {
+        holders.retain(|holder| *holder != device);
+    } else if !holders.contains(&device) && holders.len() < HOLDERS_MAX {
+        holders.push(device);
+    }
+}
+
+pub(super) fn remove_holders(divergence: &mut Divergence, is_removed: impl Fn(&PublicKey) -> bool) {
+    divergence.holders.retain(|holder| !is_removed(holder));
+    for alternative in &mut divergence.alternatives {
+        alternative.holders.retain(|holder| !is_removed(holder));
+    }
+}
