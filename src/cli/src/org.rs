@@ -145,9 +145,6 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     | Verb::SetRetention { org, .. }
     | Verb::RemoveRetention { org, .. }
     | Verb::Update { org, .. }
-    | Verb::History { org }
-    | Verb::SetRetention { org, .. }
-    | Verb::RemoveRetention { org, .. }
     | Verb::Delete { org, .. } = &mut verb
     {
         *org = context.org(Some(org.clone())).await?;

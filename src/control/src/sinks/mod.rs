@@ -7,10 +7,11 @@ pub(super) mod payload;
 pub mod status;
 mod test_delivery;
 mod update;
+mod validation;
 
 use std::sync::Arc;
 
-use peat_gateway_api_types::invisible_chars::is_invisible;
+use peat_gateway_api_types::invisible_chars::has_invisible;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
 use peat_gateway_keys::Keyring;
@@ -262,8 +263,7 @@ impl Sinks {
 /// Validates a sink's name and trims surrounding whitespace.
 fn checked_name(given: Option<String>) -> Result<Option<String>, Error> {
     let Some(name) = given.as_deref().map(str::trim) else { return Ok(None) };
-    if name.len() > NAME_BYTES_MAX || name.chars().any(|one| one.is_control() || is_invisible(one))
-    {
+    if name.len() > NAME_BYTES_MAX || has_invisible(name) {
         let detail = format!(
             "a sink's name must have at most {NAME_BYTES_MAX} bytes and no invisible characters"
         );

@@ -48,14 +48,17 @@ type PathPattern = (&'static str, Operation);
 fn paths_of(space: Space) -> Option<(Owner, &'static [PathPattern])> {
     use Operation::*;
     const USAGE: PathPattern = ("^/usage", ReadFormation);
+    const HISTORY: PathPattern = ("~/history", ReadOrganization);
     const DEVICES: PathPattern = ("/certificates", ReadCertificate);
     const INBOX: PathPattern = ("/enrollments*", ReadEnrollment);
     const KEYS: PathPattern = ("/cluster/keys*", ReadKeys);
     const STATUS: PathPattern = ("~/status", ReadSink);
     Some(match space {
-        Space::Organization => {
-            (Owner::Organization, &[("~", ReadOrganization), ("/orgs", ReadOrganization), USAGE])
-        }
+        Space::Organization => (
+            Owner::Organization,
+            &[("~", ReadOrganization), ("/orgs", ReadOrganization), USAGE, HISTORY],
+        ),
+        Space::HistoryUsage => (Owner::Organization, &[HISTORY]),
         Space::OrganizationCounters => (Owner::Organization, &[USAGE]),
         Space::Journal => (Owner::Organization, &[("~/journal", ReadJournal)]),
         Space::Audit | Space::Forwarding => (Owner::Organization, &[("~/audit*", ReadAudit)]),
