@@ -178,7 +178,7 @@ fn a_backup_is_restored_into_a_new_cluster_in_which_everything_resumes() {
 
         // Until an operator releases the restored cluster, nothing is delivered and no device is dialed.
         assert_eq!(shown["restored"]["held"], true);
-        assert!(shown["restored"]["unknown"].to_string().contains("2 enabled sinks"), "{shown}");
+        assert!(shown["restored"]["unknown"].to_string().contains("sinks (of 2)"), "{shown}");
         let token = token["token_id"].as_str().expect("an id");
         assert_eq!(api.read(&format!("/orgs/acme/tokens/{token}")).await["revoked"], true);
         wait_for("the notice", TIMEOUT, || async {

@@ -28,7 +28,10 @@ pub(super) async fn a_token_needs_the_right_audience_and_the_devices_key(fixture
         200,
         "Approved",
     );
-    assert_eq!(fixture.enroll_in("field", &device, &json!({"token": token})).await.json(), first);
+    let mut again = fixture.enroll_in("field", &device, &json!({"token": token})).await.json();
+    // Another node may respond, and each node of this cluster has its own mesh ports.
+    again["gateway"]["mesh_addresses"] = first["gateway"]["mesh_addresses"].clone();
+    assert_eq!(again, first);
 
     let url = fixture.cluster.nodes[0].url();
     let gateway =
