@@ -47,6 +47,16 @@ impl Device {
         })
         .await;
     }
+
+    /// There are two links if the gateway remembers the device and dials it too.
+    async fn wait_linked(&self) {
+        wait_for("a link", TIMEOUT, || async {
+            let output = fs::read_to_string(&self.output).unwrap_or_default();
+            let is_linked = |line: &str| line.contains(" links ") && !line.contains(" links 0 ");
+            if output.lines().any(is_linked) { Ok(()) } else { Err(output) }
+        })
+        .await;
+    }
 }
 
 async fn wait_connected(api: &Api, formation: &str, name: &str) {
@@ -120,7 +130,7 @@ fn devices_join_at_a_fallback_port_that_every_node_reports_and_keeps() {
         let unit = Device::start(home, "unit-1", &["--join", &join]);
         let _late = Device::start(home, "late", &["--join", &join_string(&url, "field")]);
         wait_connected(&api, FIELD, "late").await;
-        unit.wait_printed("unit-1 links 1").await;
+        unit.wait_linked().await;
         cluster.nodes[0].wait_logged(&format!("{}/_/", cluster.nodes[0].url())).await;
     });
 }
