@@ -70,11 +70,9 @@ test('the overview, lists and search cover all organizations', async ({ user, sp
   await inspect(user, 'charts');
 
   // A problem that only /health reports, and a source that can't be read.
-  await page.route('**/cluster/health', async (route) => {
-    const [member] = await spare.api('GET', '/cluster/health');
-    member.health.problems = ['keys: the key provider is unreachable'];
-    await route.fulfill({ json: [member] });
-  });
+  const [member] = await spare.api('GET', '/cluster/health');
+  member.health.problems = ['keys: the key provider is unreachable'];
+  await page.route('**/cluster/health', (route) => route.fulfill({ json: [member] }));
   await page.route('**/enrollments/counts', (route) =>
     route.fulfill({ status: 500, json: { code: 'internal', detail: 'failed to read' } }),
   );

@@ -2,6 +2,7 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 
 const NOT_FOR_PAGES = {
+  'apply validates a whole plan before its first write': /\/validate\/(idp|sink)$/,
   probes: /^\/(livez|readyz|metrics)$/,
   'done by /enrollments/decisions': /\/deny$/,
   'the command line': /^\/cluster\/diagnostics$|\/gateway$/,
