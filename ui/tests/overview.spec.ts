@@ -76,8 +76,7 @@ test('the overview, lists and search cover all organizations', async ({ user, sp
   await page.route('**/enrollments/counts', (route) =>
     route.fulfill({ status: 500, json: { code: 'internal', detail: 'failed to read' } }),
   );
-  await user.click(user.link(/^Overview/));
-  await page.reload();
+  await page.goto(`${spare.url}/_/`);
   await user.sees('The key provider is unreachable.');
   await user.sees('Failed to check: enrollments');
   await inspect(user, 'overview-health');
