@@ -50,6 +50,20 @@ impl Device {
         Self { process: spawn(command) }
     }
 
+    /// Waits until the device handles SIGTERM. A stored write doesn't show that: an earlier process may have sent it.
+    async fn wait_running(&self) {
+        let path = format!("/proc/{}/status", self.process.id());
+        wait_for("the signal handler", TIMEOUT, || async {
+            let status = std::fs::read_to_string(&path).unwrap_or_default();
+            let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+            let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+            let is_handled =
+                caught.is_some_and(|mask| (mask >> (Signal::TERM.as_raw() - 1)) & 1 == 1);
+            if is_handled { Ok(()) } else { Err(status) }
+        })
+        .await;
+    }
+
     /// Stops the device with SIGTERM, and returns whether it exited successfully.
     fn stop(mut self) -> bool {
         let process = Pid::from_child(&self.process);
@@ -164,8 +178,9 @@ fn a_device_enrolls_over_the_mesh_with_a_token_and_syncs_with_any_leader() {
 
         // A restarted device keeps its enrollment without contacting a gateway.
         assert!(first.stop());
-        let (stopped, again) = (now_ms(), start("unit-1"));
-        has_synced(&api, "unit-1", stopped).await;
+        let again = start("unit-1");
+        again.wait_running().await;
+        has_synced(&api, "unit-1", now_ms()).await;
         assert!(again.stop() && second.stop());
         let token = token["token_id"].as_str().expect("its id");
         assert_eq!(api.read(&format!("/orgs/acme/tokens/{token}")).await["uses"], 2);
