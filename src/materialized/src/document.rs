@@ -35,7 +35,7 @@ pub struct Document {
     bytes: usize,
     /// Sorted by hash.
     pub(crate) heads: Vec<Head>,
-    /// Sorted.
+    /// The first change of each history, sorted by hash. They identify the document after its history is trimmed.
     pub(crate) roots: Vec<ChangeHash>,
     pub(crate) changes: u64,
 }

@@ -37,7 +37,7 @@ pub(crate) const TOO_MUCH_MEMORY: DecodeError =
 
 /// A document chunk whose columns are decompressed but not decoded.
 pub struct SavedDocument<'a> {
-    /// Sorted.
+    /// The actor IDs that the columns refer to by index, sorted so that an ID can be found by binary search.
     actors: Vec<&'a [u8]>,
     heads: Vec<ChangeHash>,
     changes: Table<'a>,
