@@ -46,14 +46,14 @@ pub(crate) use self::testing::{pass_at, trim_now};
 const SCAN_ROWS_MAX: usize = 32 << 10;
 /// Interval between checks of the schedule, and the minimum time between an organization's passes.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Time between the passes of an organization that changes and has no retention, or generous limits.
-const INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// Time between the passes of a small organization that changes and has no retention, or generous limits.
+const INTERVAL_DEFAULT: Duration = Duration::from_secs(60);
 /// Number of passes within the configured age.
 const PASSES_PER_AGE: u64 = 16;
 /// Each this many bytes of a size limit add a second between passes. At 1 MiB per second, an organization then
 /// grows by an eighth of its limit between them.
 const LIMIT_BYTES_PER_SECOND: u64 = 8 << 20;
-/// An organization's passes are at least this many times as far apart as measuring it takes.
+/// If its limits allow it, an organization's passes are this many times as far apart as measuring it takes.
 const MEASURING_RATIO: u32 = 30;
 /// Maximum number of concurrent passes. They share one thread, but a long one doesn't block the others.
 const PASSES_MAX: usize = 4;
@@ -170,7 +170,7 @@ impl Schedule {
                 inputs,
                 handled: None,
                 due_at: None,
-                not_before: if is_on { started } else { started + INTERVAL_MAX },
+                not_before: if is_on { started } else { started + INTERVAL_DEFAULT },
                 knowledge: Some(Knowledge::default()),
             });
             if known.inputs.retention != inputs.retention {
@@ -217,16 +217,38 @@ impl Schedule {
             known.handled = None;
             Outlook::default()
         });
-        let delay = interval(retention).max(outlook.measuring * MEASURING_RATIO);
+        let delay = interval(retention, outlook.measuring);
         known.not_before = Instant::now() + if is_changed { Duration::ZERO } else { delay };
         known.due_at = outlook.due_at;
         known.knowledge = Some(knowledge);
     }
 }
 
-/// Returns the time between passes that keeps an organization close to its limits.
-fn interval(retention: HistoryRetention) -> Duration {
+/// Returns the time until the next pass, after one that spent `measuring` on measuring.
+///
+/// The limits take precedence over saving CPU time. A late pass finds more indexes to scan again, so one slow
+/// measurement would otherwise delay every later pass too, while the history grows.
+fn interval(retention: HistoryRetention, measuring: Duration) -> Duration {
     let for_age = retention.age_ms.map(|age_ms| Duration::from_millis(age_ms / PASSES_PER_AGE));
     let for_size = retention.bytes.map(|bytes| Duration::from_secs(bytes / LIMIT_BYTES_PER_SECOND));
-    for_age.into_iter().chain(for_size).fold(INTERVAL_MAX, Duration::min).max(INTERVAL_MIN)
+    let for_cpu = INTERVAL_DEFAULT.max(measuring * MEASURING_RATIO);
+    for_age.into_iter().chain(for_size).fold(for_cpu, Duration::min).max(INTERVAL_MIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_measurement_delays_the_next_pass_only_as_far_as_the_limits_allow() {
+        let delay_s = |age_ms, bytes, measuring_s| {
+            interval(HistoryRetention { age_ms, bytes }, Duration::from_secs(measuring_s)).as_secs()
+        };
+        assert_eq!(delay_s(None, None, 0), 60);
+        assert_eq!(delay_s(None, None, 10), 300);
+        assert_eq!(delay_s(Some(86_400_000), Some(1 << 40), 10), 300);
+        assert_eq!(delay_s(Some(64_000), None, 10), 4);
+        assert_eq!(delay_s(Some(86_400_000), Some(64 << 20), 10), 8);
+        assert_eq!(delay_s(None, Some(64 << 10), 10), 1);
+    }
 }
