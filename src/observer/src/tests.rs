@@ -7,6 +7,7 @@ mod commit_order;
 mod enrollment;
 mod fake_journal;
 mod fleet;
+mod full_sync;
 mod harness;
 mod histories;
 mod limits;

@@ -26,6 +26,7 @@ mod rejections;
 mod replicas;
 mod search;
 mod snapshots;
+mod unchanged;
 pub(super) mod versions;
 
 use std::collections::{HashMap, VecDeque};
@@ -228,9 +229,13 @@ impl<J: Journal> Observation<J> {
                     None => return Ok(()),
                 }
             }
-            DocumentMessage::Sync { .. } => {
+            DocumentMessage::Sync { ref payload, is_listed, .. } => {
                 if !EXPIRING.contains(&document.collection()) {
                     state.known = Some(document.clone());
+                }
+                if is_listed && self.is_unchanged_entry(link, &document, payload)? {
+                    self.holdings.settle(&document, device, Position::Current);
+                    return Ok(());
                 }
                 message
             }

@@ -2,15 +2,14 @@
 
 use std::time::Instant;
 
-use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::space::ReadError;
 
 use super::Observation;
 use super::deferred_snapshots::LARGE_BYTES;
 use super::versions::{Origin, VersionError};
+use crate::document::chunks;
 use crate::document::replica::Replica;
 use crate::document::version::Version;
-use crate::document::{chunks, event};
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
 
@@ -33,26 +32,6 @@ impl<J: Journal> Observation<J> {
             self.process_message(link, &document, message, now)?;
         }
         Ok(())
-    }
-
-    /// Whether a snapshot is the current version of a document that isn't diverged. Only the heads
-    /// are read, because devices often resend unchanged documents.
-    pub(super) fn is_current(
-        &self,
-        document: &DocumentKey,
-        saved: &[u8],
-    ) -> Result<bool, ReadError> {
-        let Some(heads) = chunks::heads(saved) else { return Ok(false) };
-        let has_heads = |replica: &Replica| {
-            !replica.is_diverged() && heads.iter().all(|head| replica.holds(head))
-        };
-        if let Some(is_current) = self.replicas.peek(document, has_heads) {
-            return Ok(is_current);
-        }
-        let head = self.journal.document_head(&self.org, &self.app, document)?;
-        Ok(head.is_some_and(|head| {
-            !head.deleted && head.divergence.is_none() && head.heads == event::sorted(&heads)
-        }))
     }
 
     pub(super) fn process_snapshot(

@@ -1,0 +1,63 @@
+//! A full sync loads only the documents that need attention.
+
+use std::time::Instant;
+
+use automerge::sync::{State, SyncDoc as _};
+use automerge::transaction::Transactable as _;
+use automerge::{Automerge, AutomergeError, ROOT};
+
+use super::harness::{Harness, LINK, device, everything, key, written};
+use crate::document_message::DocumentMessage;
+
+/// Returns a new leader whose journal has the document as `docs:a`.
+async fn after_failover(document: &Automerge) -> Harness {
+    let mut harness = Harness::new();
+    harness.push("docs:a", document);
+    harness.submit().await;
+    harness.settled().await;
+    Harness::over(harness.journal.clone())
+}
+
+fn list(harness: &mut Harness, document: &Automerge) {
+    let payload = document.generate_sync_message(&mut State::new()).unwrap().encode().into();
+    let entry = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: true };
+    harness.observation.take(LINK, entry, Instant::now()).unwrap();
+}
+
+fn edited(document: &Automerge) -> Automerge {
+    let mut edited = document.fork();
+    edited.transact::<_, _, AutomergeError>(|tx| tx.put(ROOT, "n", "edited")).unwrap();
+    edited
+}
+
+#[tokio::test]
+async fn listed_document_is_loaded_and_requested_only_if_it_has_changed() {
+    let document = written(3);
+    let mut harness = after_failover(&document).await;
+    list(&mut harness, &document);
+    assert_eq!(harness.observation.replica_json(&key("docs:a")), None);
+    assert!(harness.replied_documents().is_empty());
+
+    list(&mut harness, &edited(&document));
+    assert_eq!(harness.replied_documents(), ["docs:a"]);
+    assert_eq!(harness.observation.incomplete(LINK), 1);
+}
+
+#[tokio::test]
+async fn list_completes_a_request_that_another_device_fulfilled_before_an_eviction() {
+    let document = written(3);
+    let (mut harness, newer) = (after_failover(&document).await, edited(&document));
+    harness.proposer.metrics.memory.set_limit(0);
+    list(&mut harness, &newer);
+    harness.observation.connect(2, device(2));
+    for key in ["docs:a", "docs:b"] {
+        harness.send_message(2, key, everything(&newer));
+        harness.submit().await;
+        harness.settled().await;
+    }
+    assert_eq!(harness.observation.replica_json(&key("docs:a")), None, "it was evicted");
+    assert_eq!(harness.observation.incomplete(LINK), 1);
+
+    list(&mut harness, &newer);
+    assert_eq!(harness.observation.incomplete(LINK), 0);
+}
