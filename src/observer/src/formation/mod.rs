@@ -9,6 +9,7 @@
 
 mod admission;
 mod context;
+mod cpu_slots;
 mod frames;
 mod links;
 mod membership;

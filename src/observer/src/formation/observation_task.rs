@@ -11,6 +11,7 @@ use peat_gateway_state::space::ReadError;
 use tokio::sync::mpsc;
 
 use super::context::FormationContext;
+use super::cpu_slots::CPU_SLOTS;
 use super::frames::{drop_superseded_snapshots, observe};
 use super::links::{DueProbes, Links};
 use super::rounds::Rounds;
@@ -81,9 +82,10 @@ impl<J: Journal> ObservationTask<J> {
     /// # Errors
     /// The committed state can't be read.
     pub(super) async fn run(mut self: Box<Self>) -> Result<(), RestartRequired> {
-        self = blocking(move || self.observation.restore_gaps().map(|()| self)).await?;
+        self =
+            CPU_SLOTS.run(blocking(move || self.observation.restore_gaps().map(|()| self))).await?;
         while let Some(work) = self.wait_for_work().await {
-            self = blocking(move || self.work(work).map(|()| self)).await?;
+            self = CPU_SLOTS.run(blocking(move || self.work(work).map(|()| self))).await?;
         }
         Ok(())
     }
