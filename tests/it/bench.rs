@@ -149,6 +149,14 @@ fn a_quick_fleet_loses_no_change_in_a_failover_and_meets_no_target_without_its_b
 }
 
 #[test]
+fn a_quick_benchmark_of_disk_space_finds_every_change_in_the_sst_files() {
+    let _exclusive = exclusive();
+    let rows = rows_of(command(), "fleet", &["--alone", "--only", "fleet/disk"]);
+    // A change's hash, its parent's hash and its actor can't be compressed.
+    assert!(rows[0]["ours"].as_f64().is_some_and(|bytes| bytes > 80.0), "{rows:?}");
+}
+
+#[test]
 fn a_quick_benchmark_of_payloads_compares_state_with_patches_for_both_histories() {
     let _exclusive = exclusive();
     let rows = quick_rows("payload");

@@ -131,6 +131,15 @@ impl Servers {
         Ok(())
     }
 
+    /// Shuts a server down gracefully.
+    ///
+    /// # Errors
+    /// As [`Servers::terminate`] and [`Servers::wait_for_exit`].
+    pub(super) async fn stop(&mut self, number: usize) -> anyhow::Result<()> {
+        self.terminate(number)?;
+        self.wait_for_exit(number).await
+    }
+
     /// Returns a server's PID if it is running.
     pub(super) fn pid(&self, number: usize) -> Option<u32> {
         self.processes[number].child.as_ref().map(Child::id)

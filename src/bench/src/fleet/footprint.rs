@@ -14,7 +14,9 @@ use crate::gateway;
 use crate::sample::Sample;
 
 /// Maximum number of documents in flight. At the limit, the devices wait.
-const IN_FLIGHT_MAX: usize = 2_000;
+const IN_FLIGHT_MAX: usize = 5_000;
+/// Number of documents that a device creates at a time.
+const STEP_DOCUMENTS: usize = 50;
 /// Loading stops at this much memory on the leader, so that a miss doesn't exhaust the machine.
 const ABORT_MIB: f64 = 3.0 * MEMORY_MIB_MAX;
 
@@ -31,8 +33,12 @@ pub(super) async fn with_documents(
     let Deployment { mut cluster, devices, mut arrivals } =
         Deployment::start(directory, shape, SyncStyle::ResetsState).await?;
     let (started, mut peak) = (Instant::now(), 0.0_f64);
-    for index in 0..documents {
-        devices.all.iter().for_each(|device| device.write(index, Instant::now()));
+    for first in (0..documents).step_by(STEP_DOCUMENTS) {
+        for device in &devices.all {
+            (first..documents)
+                .take(STEP_DOCUMENTS)
+                .for_each(|index| device.write(index, Instant::now()));
+        }
         let is_progressing = arrivals.drain_to(IN_FLIGHT_MAX).await?;
         peak = peak.max(largest_mib(&mut cluster)?);
         if !is_progressing || peak > ABORT_MIB {

@@ -8,13 +8,14 @@
 //!
 //! * [`document`], [`saved`], [`device`], [`quic`], [`websocket`]: devices. * [`load`], [`ledger`]: writes and arrivals.
 //! * [`deployment`]: the gateway's side. * [`automerge_repo`], [`floor`]: the baselines.
-//! * [`steady`], [`footprint`], [`age`], [`resend`]: measurements. * [`rows`]: targets.
+//! * [`steady`], [`footprint`], [`disk`], [`age`], [`resend`]: measurements. * [`rows`]: targets.
 //! * [`soak`]: a simulated month, which runs instead of the rows.
 
 mod age;
 mod automerge_repo;
 mod deployment;
 mod device;
+mod disk;
 mod document;
 pub(super) mod floor;
 mod footprint;
@@ -108,6 +109,8 @@ struct FleetParameters {
     schedule: Schedule,
     documents: usize,
     age: AgeSizes,
+    /// Changes per device in the row for disk space.
+    disk_updates: usize,
     /// How long nodes are left idle before they are measured.
     rest: Duration,
 }
@@ -122,6 +125,7 @@ impl FleetParameters {
                 schedule: Schedule { changes_per_second: 35.0, warm_up: rest, window: rest * 4 },
                 documents: 20,
                 age: AgeSizes { history: 100, measured: 10 },
+                disk_updates: 10,
                 rest,
             });
         }
@@ -144,6 +148,7 @@ impl FleetParameters {
             },
             documents,
             age: AgeSizes { history: updates, measured: 300 },
+            disk_updates: 300,
             rest: REST,
         })
     }
@@ -176,8 +181,7 @@ pub(super) async fn run(arguments: &BenchArguments) -> anyhow::Result<()> {
     for round in 0..parameters.rounds {
         Box::pin(fleet.round(round)).await;
     }
-    for row in [rows::IDLE_CLUSTER, rows::IDLE_FORMATION, rows::DOCUMENTS, rows::AGE, rows::RESEND]
-    {
+    for row in rows::MEASURED_ONCE {
         if arguments.wants(row) {
             eprintln!("{row}");
             let measured = Box::pin(fleet.measure_once(row)).await;
@@ -287,7 +291,8 @@ impl Fleet<'_> {
 
     /// Measures one of the rows that have no rounds.
     async fn measure_once(&mut self, row: &'static str) -> anyhow::Result<()> {
-        let FleetParameters { shape, schedule, documents, age, rest, .. } = self.parameters;
+        let FleetParameters { shape, schedule, documents, age, disk_updates, rest, .. } =
+            self.parameters;
         let directory = &self.directory;
         let (sample, note) = match row {
             rows::IDLE_CLUSTER => {
@@ -301,6 +306,10 @@ impl Fleet<'_> {
             }
             rows::DOCUMENTS => {
                 let (sample, note) = footprint::with_documents(directory, shape, documents).await?;
+                (Some(sample), Some(note))
+            }
+            rows::DISK => {
+                let (sample, note) = disk::measure(directory, shape, disk_updates).await?;
                 (Some(sample), Some(note))
             }
             rows::RESEND => {

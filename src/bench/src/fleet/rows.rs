@@ -20,10 +20,16 @@ pub(super) const DOCUMENTS: &str = "fleet/memory/documents";
 pub(super) const IDLE_FORMATION: &str = "fleet/memory/idle-formation";
 /// The row for the CPU usage of an idle cluster.
 pub(super) const IDLE_CLUSTER: &str = "fleet/idle-cluster";
+/// The row for disk space.
+pub(super) const DISK: &str = "fleet/disk";
 /// The row for the cost of an old document.
 pub(super) const AGE: &str = "fleet/age";
 /// The row for the cost of a device that resends an old document's history.
 pub(super) const RESEND: &str = "fleet/age/resend";
+
+/// The rows that have no rounds.
+pub(super) const MEASURED_ONCE: [&str; 6] =
+    [IDLE_CLUSTER, IDLE_FORMATION, DOCUMENTS, DISK, AGE, RESEND];
 
 /// The target for the leader's memory with many documents.
 pub(super) const MEMORY_MIB_MAX: f64 = 1024.0;
@@ -38,7 +44,7 @@ const fn cost(
 }
 
 /// All rows, in the order of the table.
-pub(super) const ROWS: [Spec; 11] = [
+pub(super) const ROWS: [Spec; 12] = [
     Spec {
         name: STEADY,
         about: "devices that write at a fixed rate → line in a file sink",
@@ -88,6 +94,7 @@ pub(super) const ROWS: [Spec; 11] = [
         "% of a core",
         &[Check::MaxAtMost(2.0, "%")],
     ),
+    cost(DISK, "SST files per change on each node, for its history and the journal", "bytes", &[]),
     Spec {
         baseline: Baseline::Smaller,
         ..cost(

@@ -95,8 +95,7 @@ async fn inject_fault(deployment: &mut Deployment, day: u32) -> anyhow::Result<(
         cluster.servers.kill(leader)?;
     } else {
         let node = if day % 4 == 2 { leader } else { (leader + 1) % cluster.hosts.len() };
-        cluster.servers.terminate(node)?;
-        cluster.servers.wait_for_exit(node).await?;
+        cluster.servers.stop(node).await?;
     }
     cluster.start().await
 }

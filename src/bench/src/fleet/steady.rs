@@ -68,6 +68,8 @@ pub(super) async fn measure(
     load.stop().await;
     arrivals.drain_to(0).await?;
     cluster.servers.check()?;
+    // `.ci/release` needs the leader's profile, which an instrumented build writes only on a clean exit.
+    cluster.servers.stop(last_leader).await?;
 
     let ledger = &arrivals.ledger;
     let lost = ledger.in_flight() as u64;
