@@ -27,7 +27,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
     rm -rf target/release/.fingerprint/peat-gateway* \
     && CXX=/src/.ci/compiler/unity-clang++ PEAT_UI=required BUILD_REVISION="$REVISION" \
         cargo build --release --locked --features full --bin peat-gateway \
-        --config profile.release.package.peat-gateway.strip=false \
+        --config profile.release.package.peat-gateway.strip=false --config 'profile.release.lto="thin"' \
     && strip --strip-debug -o /peat-gateway target/release/peat-gateway
 
 # RocksDB needs libstdc++, Kafka needs libssl, and TLS clients need the public CA certificates.
