@@ -1,9 +1,9 @@
 //! The memory budget that all formations on a node share (ADR 0047).
 //!
 //! ```text
-//!  sync state ── over half of the budget ──► links drop their settled exchanges
-//!  buffers    ─┬ over what sync state leaves ──► the least recently used replicas are evicted
-//!  replicas   ─┘                                   └─ still over ──► formations read input only as they commit it
+//!  sync state ── over its quarter ──► links drop their settled exchanges
+//!  buffers    ─┬ over the rest ─────► the least recently used replicas are evicted
+//!  replicas   ─┘                        └─ still over ──► formations read input only as they commit it
 //! ```
 //!
 //! Sizes are estimates. Whatever uses memory holds a [`Charge`], so nothing stays counted after it is dropped.
@@ -104,14 +104,21 @@ impl MemoryBudget {
 
     /// Whether sync state should be dropped where possible.
     pub(crate) fn has_excess_sync_state(&self) -> bool {
-        self.used(Usage::SyncState) > self.limit() / 2
+        self.used(Usage::SyncState) > self.sync_state_share()
+    }
+
+    /// Returns the bytes that are reserved for sync state. Replicas can't borrow them: evictions leave small holes
+    /// in the heap, which the tables of sync state can't reuse.
+    fn sync_state_share(&self) -> usize {
+        self.limit() / 4
     }
 
     /// Whether replicas and buffers exceed their share. Some sync state can't be dropped, so they always get a
     /// quarter of the budget.
     fn is_full(&self) -> bool {
         let limit = self.limit();
-        let share = limit.saturating_sub(self.used(Usage::SyncState)).max(limit / 4);
+        let sync_state = self.used(Usage::SyncState).max(self.sync_state_share());
+        let share = limit.saturating_sub(sync_state).max(limit / 4);
         self.used(Usage::Replicas) + self.used(Usage::Buffers) > share
     }
 
@@ -177,5 +184,23 @@ impl Charge {
 impl Drop for Charge {
     fn drop(&mut self) {
         self.set(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replicas_get_between_one_and_three_quarters_of_the_budget() {
+        for (sync_state, share) in [(0, 75), (25, 75), (26, 74), (200, 25)] {
+            let budget = MemoryBudget::of_bytes(100);
+            let _sync_state = budget.charge(Usage::SyncState, sync_state);
+            assert_eq!(budget.has_excess_sync_state(), sync_state > 25);
+            let mut replicas = budget.charge(Usage::Replicas, share);
+            assert!(!budget.is_full(), "{sync_state}");
+            replicas.add(1);
+            assert!(budget.is_full(), "{sync_state}");
+        }
     }
 }

@@ -85,7 +85,8 @@ mod tests {
     }
 
     fn budget_for(replicas: usize) -> MemoryBudget {
-        MemoryBudget::of_bytes((replicas * Replica::default().memory_bytes()) as u64)
+        // A quarter is reserved for sync state.
+        MemoryBudget::of_bytes((replicas * Replica::default().memory_bytes() * 4 / 3) as u64)
     }
 
     fn loaded(replicas: &Replicas) -> Vec<u64> {
