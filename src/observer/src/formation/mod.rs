@@ -9,13 +9,13 @@
 
 mod admission;
 mod context;
-mod cpu_slots;
 mod frames;
 mod links;
 mod membership;
 mod observation_task;
 mod opening;
 mod rounds;
+mod work_queue;
 
 use std::sync::Arc;
 use std::time::Duration;

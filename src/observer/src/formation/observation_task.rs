@@ -11,14 +11,14 @@ use peat_gateway_state::space::ReadError;
 use tokio::sync::mpsc;
 
 use super::context::FormationContext;
-use super::cpu_slots::CPU_SLOTS;
 use super::frames::{drop_superseded_snapshots, observe};
 use super::links::{DueProbes, Links};
 use super::rounds::Rounds;
+use super::work_queue;
 use crate::journal::Journal;
 use crate::journal::compaction::Growth;
 use crate::journal::pipeline::{Job, NOTICES_MAX, Notice};
-use crate::journal::proposer::{RestartRequired, blocking};
+use crate::journal::proposer::RestartRequired;
 use crate::link::connection::Arrival;
 use crate::observation::Observation;
 
@@ -82,10 +82,9 @@ impl<J: Journal> ObservationTask<J> {
     /// # Errors
     /// The committed state can't be read.
     pub(super) async fn run(mut self: Box<Self>) -> Result<(), RestartRequired> {
-        self =
-            CPU_SLOTS.run(blocking(move || self.observation.restore_gaps().map(|()| self))).await?;
+        self = work_queue::run(move || self.observation.restore_gaps().map(|()| self)).await?;
         while let Some(work) = self.wait_for_work().await {
-            self = CPU_SLOTS.run(blocking(move || self.work(work).map(|()| self))).await?;
+            self = work_queue::run(move || self.work(work).map(|()| self)).await?;
         }
         Ok(())
     }
