@@ -87,7 +87,7 @@ fn numbers(side: &Side) -> String {
     }
     if let (Some(p50), Some(p99)) = (side.latency_p50_ms, side.latency_p99_ms) {
         text.push_str(&format!("; {p50:.1} / {p99:.1}"));
-    } else if let (Some(p99), true) = (side.p99, side.values.len() > 2) {
+    } else if let Some(p99) = side.p99.filter(|p99| *p99 < max) {
         text.push_str(&format!("; p99 {}", number(p99)));
     }
     if let Some(cpu) = side.cpu {
