@@ -53,7 +53,7 @@ pub fn probe() -> Result<u8> {
     let mut all = true;
     for (name, (result, needed_by)) in try_all() {
         all &= result == "yes";
-        print_line(&format!("{name:38}{result}   (for {needed_by})"))?;
+        print_line(&format!("{name:40}{result}   (for {needed_by})"))?;
     }
     Ok(if all { 0 } else { 2 })
 }
