@@ -13,7 +13,7 @@ use crate::support::{self, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 const BUDGET_BYTES: u64 = 16 << 20;
-/// About twice as many documents as the budget holds.
+/// About three times as many documents as the budget holds.
 const DOCUMENTS: u64 = 1200;
 const IDLE_FORMATIONS: u64 = 40;
 const IDLE_FORMATION_KIB_MAX: u64 = 512;

@@ -25,8 +25,9 @@ use aging::{ReplacedHashes, Trimmed};
 use held::Held;
 pub(crate) use histories::Branch;
 
-/// A replica's fixed memory overhead, as measured with thousands of small documents.
-const REPLICA_BYTES_FIXED: usize = 24 << 10;
+/// A replica's fixed share of resident memory, as measured with `fleet/memory/documents`. A quarter of it is the
+/// fragmentation that constant eviction causes.
+const REPLICA_BYTES_FIXED: usize = 32 << 10;
 /// Approximate bytes of memory per stored byte, for columns, indexes and hashes.
 const MEMORY_PER_STORED_BYTE: usize = 4;
 /// Approximate memory for a change's entries in the change graph and the hash tables. A stored base has almost no
