@@ -9,5 +9,9 @@ pub(super) enum ProviderError {
     Refused(String),
     /// The provider reports that the key is disabled or deleted, or denies access to it. Unlike during an
     /// outage, cached data keys must not be used as a fallback.
+    #[cfg_attr(
+        not(any(test, feature = "aws-kms", feature = "vault")),
+        expect(dead_code, reason = "only remote providers deny access")
+    )]
     Denied(String),
 }
