@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::Finding;
-use crate::history::{Delivery, Event, Payload, phase};
+use crate::history::{ContentSeen, Delivery, Event, Payload, phase};
 
 pub(super) fn check(events: &[Event]) -> Finding {
     let mut finding = Finding::new("content", "documents");
@@ -30,8 +30,7 @@ pub(super) fn check(events: &[Event]) -> Finding {
             finding.violation(message, &[event.index]);
         }
         for sink in sinks.iter().filter(|_| is_drained) {
-            let replayed = newest.get(&(*sink, document)).and_then(|last| last.content.as_ref());
-            if replayed != Some(&seen.content) {
+            if !newest.get(&(*sink, document)).is_some_and(|last| leads_to(last, seen)) {
                 let message = format!("{sink}: a replay of {document} differs from the API");
                 finding.violation(message, &[event.index]);
             }
@@ -41,4 +40,12 @@ pub(super) fn check(events: &[Event]) -> Finding {
         finding.unknown("the run ended before the sinks were drained");
     }
     finding.unknown_if_empty()
+}
+
+/// Whether a document's last event matches the API. The history has no content for patches, so their hash is compared.
+fn leads_to(last: &Delivery, seen: &ContentSeen) -> bool {
+    match &last.content {
+        Some(content) => *content == seen.content,
+        None => last.kind == "change" && last.images.is_none() && seen.shown.contains(&last.change),
+    }
 }

@@ -12,6 +12,10 @@ use super::Finding;
 use super::repairs::Repairs;
 use crate::history::{Delivery, Event, Payload, Written, phase};
 
+/// The collections that sync only their latest state, which `content` and `destinations` check. They can have changes
+/// as well as snapshots, because a device responds to the gateway's probes with sync messages.
+const LATEST_ONLY: [&str; 2] = ["platforms:", "tracks:"];
+
 /// The hashes of each document's changes in the order of arrival, with their indexes in the history. A change that
 /// a snapshot replaced has no hash.
 type Arrived<'h> = BTreeMap<&'h str, Vec<(Option<&'h str>, u64)>>;
@@ -163,6 +167,7 @@ fn complete(
             finding.violation(message, &[]);
         }
     }
+    arrived.retain(|document, _| !LATEST_ONLY.iter().any(|prefix| document.starts_with(prefix)));
     for (document, changes) in arrived {
         if let Some((_, event)) = changes.iter().find(|(change, _)| change.is_some()) {
             finding.violation(format!("{sink}: no mesh node wrote {document}"), &[*event]);
