@@ -89,6 +89,8 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
         frames.push_back(Arrival::Frame { link: LINK, frame, is_listed: false, permit });
     }
     let metrics = harness.proposer.metrics.clone();
+    // Nothing is committed here, so an exhausted memory budget would block the frames permanently.
+    metrics.memory.set_limit(u64::MAX);
     let mut seen = Vec::new();
     let mut rounds = 0;
     while !frames.is_empty() {
@@ -98,6 +100,7 @@ async fn frames_wait_in_order_while_the_pipeline_backlog_is_full() {
             seen.push(item.document.to_string());
         }
         rounds += 1;
+        assert!(rounds <= 20, "{} frames are stuck", frames.len());
     }
     assert!(rounds > 1, "all frames were processed in one round");
     seen.dedup();
