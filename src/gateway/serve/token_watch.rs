@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_metrics::{catalog, register};
+use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{ApiToken, Directory};
 use peat_gateway_state::{ReadError, Reader, query};
 use prometheus::Registry;
@@ -46,17 +47,15 @@ pub(super) async fn watch(registry: Registry, handle: Handle) {
 
 /// Returns each unexpired token's expiration in Unix ms and its labels, ordered by expiration.
 fn unexpired(view: &dyn Reader, now_ms: u64) -> Result<Vec<(u64, [String; 3])>, ReadError> {
-    let organizations = query::organizations(view, None, usize::MAX)?;
+    let labels = |org: Option<&OrgId>, kind: &str, name: String| {
+        [org.map_or("", OrgId::as_str).to_owned(), kind.to_owned(), name]
+    };
     let mut tokens = Vec::new();
-    for owner in organizations.iter().map(|one| Some(&one.org_id)).chain([None]) {
-        let org = owner.map_or("", |org| org.as_str());
-        let labels = |kind: &str, name| [org.to_owned(), kind.to_owned(), name];
-        for token in query::owned_by::<ApiToken>(view, owner)? {
-            tokens.push((token.secret.until, labels("api", token.name)));
-        }
-        for directory in query::owned_by::<Directory>(view, owner)? {
-            tokens.push((directory.secret.until, labels("scim", directory.provider.id)));
-        }
+    for token in query::all_scoped::<ApiToken>(view)? {
+        tokens.push((token.secret.until, labels(token.id.org.as_ref(), "api", token.name)));
+    }
+    for Directory { provider, secret, .. } in query::all_scoped::<Directory>(view)? {
+        tokens.push((secret.until, labels(provider.org.as_ref(), "scim", provider.id)));
     }
     tokens.retain(|(until, _)| *until > now_ms);
     tokens.sort_unstable();

@@ -56,6 +56,11 @@ pub fn owned_by<T: Scoped>(
     records(reader, T::SPACE, &keys::scoped_range(owner, ""), usize::MAX)
 }
 
+/// Returns the records of the platform and of all organizations, in key order.
+pub fn all_scoped<T: Scoped>(reader: &dyn Reader) -> Result<Vec<T>, ReadError> {
+    records(reader, T::SPACE, &keys::full_range(), usize::MAX)
+}
+
 /// Returns up to `limit` providers of all owners in key order, starting after `after`.
 pub fn all_providers(
     reader: &dyn Reader,

@@ -27,7 +27,7 @@ mod sink;
 use minicbor::Decode;
 
 pub use access::{
-    Scoped, all_providers, bindings_at, bindings_of, has_two_person_rule, owned_by,
+    Scoped, all_providers, all_scoped, bindings_at, bindings_of, has_two_person_rule, owned_by,
     provider_secret, scoped, sessions_of, sessions_of_person, two_person_rule_index,
 };
 pub use audit::{
@@ -71,7 +71,10 @@ pub use journal::{
     journal_row, observed_after, sequence_at,
 };
 pub use membership::{removed_node, removed_nodes};
-pub use organization::{counters, has_organization, organization, organization_row, organizations};
+pub use organization::{
+    counters, has_organization, organization, organization_row, organizations,
+    organizations_with_events,
+};
 pub use rule::{has_provider, rules, rules_revision};
 pub use sealing::{SealedRow, key_rewrap, node_keys, scan_sealed};
 pub use sink::{all_sinks, cursor, sink, sink_credentials, sink_history, sinks};

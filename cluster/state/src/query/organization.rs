@@ -1,6 +1,6 @@
 //! Reads of organizations.
 
-use super::{record, records};
+use super::{record, records, scan_records};
 use crate::ids::OrgId;
 use crate::keys;
 use crate::record::{Organization, OrganizationCounters, OrganizationRow};
@@ -36,6 +36,20 @@ pub fn organizations(
     }
     let rows = records::<OrganizationRow>(reader, Space::Organization, &range, limit)?;
     Ok(rows.into_iter().map(|row| row.organization).collect())
+}
+
+/// Returns the organizations that have ever journaled an event, even if it has been trimmed, ordered by ID.
+pub fn organizations_with_events(reader: &dyn Reader) -> Result<Vec<Organization>, ReadError> {
+    let mut ids = Vec::new();
+    let mut visit = |key: &[u8], counters: OrganizationCounters| {
+        if counters.journal_last > 0 {
+            ids.extend(keys::organization_id(key));
+        }
+        true
+    };
+    scan_records(reader, Space::OrganizationCounters, &keys::full_range(), false, &mut visit)?;
+    // A deleted organization keeps its counters.
+    ids.iter().filter_map(|id| organization(reader, id).transpose()).collect()
 }
 
 /// Returns an organization's running totals, or zeros if it never existed.

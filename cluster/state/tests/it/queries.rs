@@ -112,6 +112,23 @@ fn organizations_with_journal_rows_are_found_without_the_others() {
 }
 
 #[test]
+fn organizations_with_events_exclude_unused_and_deleted_ones() {
+    let mut cluster = Cluster::new();
+    cluster.done(make::create_organization("unused"));
+    for (number, id) in ["active", "deleted", "trimmed"].into_iter().enumerate() {
+        cluster.done(make::create_organization(id));
+        cluster.done(make::create_formation(id, "x", &format!("0000000{number}")));
+        let batches = vec![make::batch("x", "d", vec![make::change(id, &[])])];
+        cluster.done(make::append(cluster.fence(), id, batches));
+    }
+    cluster.done(make::trim(cluster.fence(), "trimmed", 1));
+    cluster.done(make::delete_organization("deleted"));
+    let found = query::organizations_with_events(&cluster.rows).unwrap();
+    let ids: Vec<_> = found.into_iter().map(|one| one.org_id).collect();
+    assert_eq!(ids, ["active", "trimmed"].map(org));
+}
+
+#[test]
 fn corrupt_row_is_reported_and_stops_apply() {
     let mut cluster = Cluster::with_acme();
     let acme = org("acme");

@@ -146,7 +146,7 @@ impl Schedule {
         let (all, took) = blocking(move || {
             let (view, started) = (journal.view(), std::time::Instant::now());
             let mut all = BTreeMap::new();
-            for organization in query::organizations(&*view, None, usize::MAX)? {
+            for organization in query::organizations_with_events(&*view)? {
                 let counters = query::counters(&*view, &organization.org_id)?;
                 let inputs = Inputs {
                     retention: organization.history_retention.unwrap_or_default(),
@@ -154,9 +154,7 @@ impl Schedule {
                     formations: changes.formations,
                     journal_last: counters.journal_last,
                 };
-                if inputs.journal_last > 0 {
-                    all.insert(organization.org_id, inputs);
-                }
+                all.insert(organization.org_id, inputs);
             }
             Ok((all, started.elapsed()))
         })
