@@ -221,7 +221,8 @@ impl LinkServer {
         let probes_enabled = link.dialect() != Dialect::Named;
         let monitor = Box::new(
             LinkMonitor::new(Instant::now(), probes_enabled, reconnects_if_silent)
-                .with_failover(self.failover),
+                .with_failover(self.failover)
+                .with_jitter(link.peer_id().as_bytes()[0]),
         );
         let handle = Box::new(LinkHandle {
             outbox: outbox.clone(),

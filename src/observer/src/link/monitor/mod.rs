@@ -40,7 +40,7 @@ const BURST: u64 = 90;
 const BURST_INTERVAL_DIVISOR: u32 = 10;
 /// How long a device must be idle before a full sync, so that a busy device isn't given more work.
 const IDLE_TIME: Duration = Duration::from_secs(3);
-/// Number of intervals after which a full sync is requested even if the device is never idle.
+/// Maximum number of intervals until a full sync is requested, even if the device is never idle.
 const BUSY_INTERVALS_MAX: u32 = 4;
 
 /// How long a new link is probed frequently. Released peat-mesh versions detect a dead connection after 30 s.
@@ -159,6 +159,8 @@ pub(crate) struct LinkMonitor {
     checked: Option<Instant>,
     /// When the last probe of a push check fell due.
     push_probe_due: Option<Instant>,
+    /// How much earlier a busy device's full sync is due, in 256ths of the interval.
+    jitter: u8,
 }
 
 impl LinkMonitor {
@@ -189,6 +191,7 @@ impl LinkMonitor {
             pushes: Pushes::Unknown,
             checked: None,
             push_probe_due: None,
+            jitter: 0,
         }
     }
 
@@ -196,6 +199,12 @@ impl LinkMonitor {
     pub(crate) fn with_failover(self, failover: Option<Instant>) -> Self {
         let failover_ends = failover.filter(|_| self.probes_enabled).map(|at| at + FAILOVER_WINDOW);
         Self { failover_ends, ..self }
+    }
+
+    /// Spreads the full syncs of busy devices over one interval. All devices connect to a new leader at once, and
+    /// would otherwise keep sending their lists in the same second.
+    pub(crate) fn with_jitter(self, jitter: u8) -> Self {
+        Self { jitter, ..self }
     }
 
     /// Records the number of new changes that the device sent.
@@ -362,9 +371,10 @@ impl LinkMonitor {
             .saturating_mul(documents)
             .clamp(FULL_SYNC_INTERVAL_MIN, FULL_SYNC_INTERVAL_MAX);
         let is_idle = is_idle(now, activity);
+        let busy_interval = interval * BUSY_INTERVALS_MAX - interval * u32::from(self.jitter) / 256;
         let missed = (self.new_changes > 0 || self.has_burst)
             && since > interval
-            && (is_idle || since > interval * BUSY_INTERVALS_MAX);
+            && (is_idle || since > busy_interval);
         let burst_interval = match self.is_backlog {
             true => Duration::ZERO,
             false => (interval / BURST_INTERVAL_DIVISOR).max(FULL_SYNC_INTERVAL_MIN),

@@ -65,6 +65,21 @@ fn idle_device_is_synced_once_and_probed_with_backoff() {
 }
 
 #[test]
+fn full_syncs_of_busy_devices_are_spread_over_one_interval() {
+    let due = [0, 128, 255].map(|jitter| {
+        let mut link = SimulatedLink::new(true, 1);
+        link.monitor = LinkMonitor::new(link.started, true, true).with_jitter(jitter);
+        link.watch(0..1, true);
+        (1..200).find(|&second| {
+            link.monitor.record_changes(1);
+            link.activity.last_received = Some(link.started + SECOND * second);
+            link.watch(second..second + 1, true) == [(second, LinkAction::FullSync)]
+        })
+    });
+    assert_eq!(due, [121, 106, 91].map(Some));
+}
+
+#[test]
 fn unresponsive_device_is_redialed_within_seconds() {
     let mut link = SimulatedLink::new(true, 3);
     link.watch(0..30, true);
