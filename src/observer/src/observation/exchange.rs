@@ -237,7 +237,8 @@ impl Exchange {
         self.update_shared(replica, announcement);
         let needs = self.needs(replica, announcement);
         if needs.hashes.is_empty() {
-            return self.confirm(replica, announcement, now);
+            let have = self.needs_summary(announcement).then(|| self.have(replica));
+            return self.confirm(have, announcement, now);
         }
         // As in Automerge, a device needs no filter if ancestors are requested by hash.
         let only_heads =
@@ -282,6 +283,27 @@ impl Exchange {
         Some(message(heads, needs.hashes, vec![have]))
     }
 
+    /// Whether an announcement of the gateway's own heads can be handled without the replica.
+    pub(super) fn can_confirm_unchanged(&self, announcement: &Announcement) -> bool {
+        !self.is_incomplete() && self.orphans.is_empty() && !self.needs_summary(announcement)
+    }
+
+    /// Like [`Exchange::reply`], for an announcement that [`Exchange::can_confirm_unchanged`] accepts.
+    pub(super) fn confirm_unchanged(
+        &mut self,
+        announcement: &Announcement,
+        now: Instant,
+    ) -> Option<Message> {
+        self.shared.clone_from(&announcement.heads);
+        self.confirm(None, announcement, now)
+    }
+
+    /// Whether a confirmation must summarize the gateway's changes, instead of parking the device.
+    fn needs_summary(&self, announcement: &Announcement) -> bool {
+        // Devices that respond in batches (peat-mesh rc.53 and later) replace a channel that doesn't confirm.
+        announcement.carried_changes || announcement.is_listed && self.is_rechecked
+    }
+
     /// Updates the shared heads from the device's announcement.
     fn update_shared(&mut self, replica: &Replica, announcement: &Announcement) {
         // A device that has lost the shared heads reports that with an empty summary. Sending the same heads
@@ -303,7 +325,7 @@ impl Exchange {
     /// Builds the reply for a device that has no new changes.
     fn confirm(
         &mut self,
-        replica: &Replica,
+        summary: Option<Have>,
         announcement: &Announcement,
         now: Instant,
     ) -> Option<Message> {
@@ -319,9 +341,8 @@ impl Exchange {
         let was_just_confirmed =
             confirmed_at.is_some_and(|at| now.duration_since(at) < CONFIRMATION_INTERVAL_MIN);
         self.last_reply = Some((announcement.heads.clone(), now));
-        // Devices that respond in batches (peat-mesh rc.53 and later) replace a channel that doesn't confirm.
-        if announcement.carried_changes || announcement.is_listed && is_rechecked {
-            return Some(message(self.shared.clone(), Vec::new(), vec![self.have(replica)]));
+        if let Some(have) = summary {
+            return Some(message(self.shared.clone(), Vec::new(), vec![have]));
         }
         if announcement.is_reset() && (confirmed_at.is_some() || is_rechecked && previous.is_none())
         {

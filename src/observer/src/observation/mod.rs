@@ -233,7 +233,7 @@ impl<J: Journal> Observation<J> {
                 if !EXPIRING.contains(&document.collection()) {
                     state.known = Some(document.clone());
                 }
-                if is_listed && self.is_unchanged_entry(link, &document, payload)? {
+                if self.process_unchanged(link, &document, payload, is_listed, now)? {
                     self.holdings.settle(&document, device, Position::Current);
                     return Ok(());
                 }

@@ -1,8 +1,8 @@
-//! A full sync loads only the documents that need attention.
+//! Full syncs, polls and probes load only the documents that need attention.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use automerge::sync::{State, SyncDoc as _};
+use automerge::sync::{Message, State, SyncDoc as _};
 use automerge::transaction::Transactable as _;
 use automerge::{Automerge, AutomergeError, ROOT};
 
@@ -60,4 +60,55 @@ async fn list_completes_a_request_that_another_device_fulfilled_before_an_evicti
 
     list(&mut harness, &newer);
     assert_eq!(harness.observation.incomplete(LINK), 0);
+}
+
+#[tokio::test]
+async fn unchanged_document_gets_the_same_replies_without_being_loaded() {
+    let mut document = written(3);
+    let (mut loaded, mut evicted) = (Harness::new(), Harness::new());
+    evicted.proposer.metrics.memory.set_limit(0);
+    for harness in [&mut loaded, &mut evicted] {
+        for key in ["docs:a", "docs:b"] {
+            harness.push(key, &document);
+            harness.submit().await;
+            harness.settled().await;
+        }
+        harness.observation.take_replies();
+    }
+
+    let (start, mut sync) = (Instant::now(), State::new());
+    let (mut probes, mut confirmations) = (0, 0);
+    // Each step is longer than the delays of probes and confirmations, however long the setup took.
+    for step in 1..=6 {
+        let now = start + Duration::from_secs(3 * step);
+        // The device alternates between new offers and the reports of a parked sync state.
+        if step % 2 == 0 {
+            sync = State::new();
+        }
+        let due =
+            [&mut loaded, &mut evicted].map(|one| one.observation.due_probes(LINK, now, false));
+        for probe in due[0].iter().filter(|probe| probe.key == "docs:a") {
+            probes += 1;
+            document
+                .receive_sync_message(&mut sync, Message::decode(&probe.payload).unwrap())
+                .unwrap();
+        }
+        let Some(message) = document.generate_sync_message(&mut sync) else { continue };
+        let [expected, replies] = [&mut loaded, &mut evicted].map(|harness| {
+            let payload = message.clone().encode().into();
+            let report = DocumentMessage::Sync { key: "docs:a".into(), payload, is_listed: false };
+            harness.observation.take(LINK, report, now).unwrap();
+            harness.observation.take_replies()
+        });
+        assert_eq!(replies, expected, "step {step}");
+        for reply in replies {
+            confirmations += 1;
+            document
+                .receive_sync_message(&mut sync, Message::decode(&reply.payload).unwrap())
+                .unwrap();
+        }
+    }
+    assert!(probes > 0 && confirmations > 0, "{probes} probes, {confirmations} confirmations");
+    assert!(loaded.observation.replica_json(&key("docs:a")).is_some());
+    assert_eq!(evicted.observation.replica_json(&key("docs:a")), None);
 }
