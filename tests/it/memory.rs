@@ -13,8 +13,10 @@ use crate::support::{self, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 const BUDGET_BYTES: u64 = 16 << 20;
-/// About three times as many documents as the budget holds.
+/// About four times as many documents as the budget holds.
 const DOCUMENTS: u64 = 1200;
+/// Smaller documents could fill only a quarter of the budget.
+const DOCUMENT_BYTES: usize = 3 << 10;
 const IDLE_FORMATIONS: u64 = 40;
 const IDLE_FORMATION_KIB_MAX: u64 = 512;
 const JOURNALED: &str = "peat_mesh_changes_journalled_total ";
@@ -58,7 +60,8 @@ fn formations_share_one_budget_and_idle_ones_are_small() {
         let busy = DeviceFleet::start_paced(&api, Pacing::Unlimited).await;
         quiet.put("sensors:one", 1);
         wait_metric(&api, JOURNALED, |changes| changes == 1).await;
-        (0..DOCUMENTS).for_each(|number| busy.put(&format!("sensors:{number}"), number));
+        let text = "x".repeat(DOCUMENT_BYTES);
+        (0..DOCUMENTS).for_each(|number| busy.put(&format!("sensors:{number}"), text.as_str()));
         wait_metric(&api, JOURNALED, |changes| changes == 1 + DOCUMENTS).await;
         wait_metric(&api, "peat_mesh_replica_evictions_total ", |count| count > 0).await;
         wait_metric(&api, USED, |bytes| (BUDGET_BYTES / 2..=BUDGET_BYTES).contains(&bytes)).await;

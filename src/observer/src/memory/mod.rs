@@ -113,6 +113,11 @@ impl MemoryBudget {
         self.limit() / 4
     }
 
+    /// Returns the bytes that cached small replicas may use.
+    fn small_replica_share(&self) -> usize {
+        self.limit() / 4
+    }
+
     /// Whether replicas and buffers exceed their share. Some sync state can't be dropped, so they always get a
     /// quarter of the budget.
     fn is_full(&self) -> bool {

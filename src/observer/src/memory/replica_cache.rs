@@ -2,8 +2,11 @@
 //!
 //! Any formation may evict any entry. A replica is removed from the cache while it is used, and dropped only after
 //! the lock is released, so the lock covers only map operations.
+//!
+//! Small replicas are mostly fixed overhead and are quick to load again, so they get only part of the cache. A backlog
+//! of small documents then can't evict the replicas that are expensive to load.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use peat_gateway_state::ids::DocumentKey;
@@ -27,6 +30,9 @@ struct Entries {
     formations: HashMap<u64, BTreeMap<DocumentKey, (u64, CachedReplica)>>,
     /// The formation and document of each replica, least recently used first.
     order: BTreeMap<u64, (u64, DocumentKey)>,
+    /// The keys in `order` of the small replicas, and their total size.
+    small: BTreeSet<u64>,
+    small_bytes: usize,
     /// The latest number given to a formation or a use.
     counter: u64,
 }
@@ -55,12 +61,28 @@ impl Entries {
 
     fn remove(&mut self, formation: u64, document: &DocumentKey) -> Option<CachedReplica> {
         let (used, cached) = self.formations.get_mut(&formation)?.remove(document)?;
-        self.order.remove(&used);
+        self.unlink(used, &cached);
         Some(cached)
     }
 
-    fn remove_oldest(&mut self) -> Option<CachedReplica> {
-        let (_, (formation, document)) = self.order.pop_first()?;
+    /// Removes a replica from the eviction order.
+    fn unlink(&mut self, used: u64, cached: &CachedReplica) {
+        self.order.remove(&used);
+        if self.small.remove(&used) {
+            self.small_bytes -= cached.charge.bytes();
+        }
+    }
+
+    /// Removes the next replica to evict, if a limit is exceeded.
+    fn remove_excess(&mut self, budget: &MemoryBudget) -> Option<CachedReplica> {
+        let used = if self.small.len() > 1 && self.small_bytes > budget.small_replica_share() {
+            *self.small.first()?
+        } else if self.can_evict() && budget.is_full() {
+            *self.order.first_key_value()?.0
+        } else {
+            return None;
+        };
+        let (formation, document) = self.order.remove(&used)?;
         self.remove(formation, &document)
     }
 }
@@ -105,16 +127,20 @@ impl FormationCache {
         let replaced = entries.remove(self.id, &document);
         let used = entries.next_number();
         entries.order.insert(used, (self.id, document.clone()));
+        if cached.charge.bytes() <= Replica::SMALL_BYTES_MAX {
+            entries.small.insert(used);
+            entries.small_bytes += cached.charge.bytes();
+        }
         entries.formations.entry(self.id).or_default().insert(document, (used, cached));
         drop(entries);
         drop(replaced);
     }
 
-    /// Evicts the least recently used replicas of any formation while the budget is exceeded.
+    /// Evicts the least recently used replicas of any formation while a limit is exceeded.
     pub(crate) fn evict(&self) {
-        while self.budget.is_full() {
+        loop {
             let mut entries = self.entries();
-            let oldest = if entries.can_evict() { entries.remove_oldest() } else { None };
+            let oldest = entries.remove_excess(&self.budget);
             let Some(CachedReplica { replica, charge }) = oldest else { return };
             // Released first, so that other threads don't evict more while the replica is being dropped.
             drop(charge);
@@ -133,8 +159,8 @@ impl Drop for FormationCache {
     fn drop(&mut self) {
         let mut entries = self.entries();
         let replicas = entries.formations.remove(&self.id).unwrap_or_default();
-        for (used, _) in replicas.values() {
-            entries.order.remove(used);
+        for (used, cached) in replicas.values() {
+            entries.unlink(*used, cached);
         }
         drop(entries);
         drop(replicas);

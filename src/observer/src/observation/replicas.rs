@@ -71,6 +71,8 @@ impl Replicas {
 
 #[cfg(test)]
 mod tests {
+    use peat_gateway_state::ids::Hash32;
+
     use super::*;
     use crate::memory::Usage;
 
@@ -78,15 +80,17 @@ mod tests {
         DocumentKey::from_trusted(format!("docs:{number}"))
     }
 
+    /// Returns a replica that isn't small.
     fn replica(ticket: u64) -> Replica {
         let mut replica = Replica::default();
+        (0..=u8::MAX).for_each(|byte| assert!(replica.record_event(Hash32([byte; 32]))));
         replica.newest_ticket = ticket;
         replica
     }
 
     fn budget_for(replicas: usize) -> MemoryBudget {
         // A quarter is reserved for sync state.
-        MemoryBudget::of_bytes((replicas * Replica::default().memory_bytes() * 4 / 3) as u64)
+        MemoryBudget::of_bytes((replicas * replica(0).memory_bytes() * 4 / 3) as u64)
     }
 
     fn loaded(replicas: &Replicas) -> Vec<u64> {
@@ -102,6 +106,19 @@ mod tests {
         idle.put(key(0), used, 0);
         (0..3).for_each(|number| busy.put(key(number), replica(0), 0));
         assert_eq!((loaded(&idle), loaded(&busy)), (vec![0], vec![0, 1, 2]));
+    }
+
+    #[test]
+    fn backlog_of_small_documents_evicts_only_small_replicas() {
+        let budget = MemoryBudget::of_bytes(8 * Replica::default().memory_bytes() as u64);
+        let mut writing = Replicas::new(budget.clone());
+        writing.put(key(0), replica(0), 0);
+        // The second backlog gets the share that the first one released.
+        for _ in 0..2 {
+            let mut backlog = Replicas::new(budget.clone());
+            (0..10).for_each(|number| backlog.put(key(number), Replica::default(), 0));
+            assert_eq!((loaded(&writing), loaded(&backlog)), (vec![0], vec![8, 9]));
+        }
     }
 
     #[test]

@@ -122,6 +122,9 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
+    /// Maximum [`Replica::memory_bytes`] of a small replica: about ten small changes, or 2 KiB of stored data.
+    pub(crate) const SMALL_BYTES_MAX: usize = REPLICA_BYTES_FIXED + (8 << 10);
+
     /// Builds a replica from the committed document.
     ///
     /// # Errors
