@@ -312,7 +312,7 @@ components! {
         /// nodes.
         node_name: String = "peat-gateway", "PEAT_MESH_NODE_NAME", "mesh-node-name";
         /// Memory in MiB, at least 16, that all formations share for cached documents, sync state and queued
-        /// changes. The rest of the process needs 300 to 600 MiB more. Defaults to a quarter of the cgroup's memory
+        /// changes. The rest of the process needs 300 to 750 MiB more. Defaults to a quarter of the cgroup's memory
         /// limit. Without a limit, defaults to a quarter of physical memory, up to 512.
         memory_budget_mib: Option<u64> = "", "PEAT_MESH_MEMORY_BUDGET_MIB", "mesh-memory-budget-mib";
     }
