@@ -4,7 +4,7 @@
 //! the lock is released, so the lock covers only map operations.
 //!
 //! Small replicas are mostly fixed overhead and are quick to load again, so they get only part of the cache. A backlog
-//! of small documents then can't evict the replicas that are expensive to load.
+//! of small documents then leaves the rest to the replicas that are expensive to load.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
