@@ -167,9 +167,10 @@ impl Replica {
     fn push_everything(&mut self, id: SessionId) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         for (key, document) in &mut self.documents {
-            // An exchange that is stuck because a reply was lost starts over with heads.
-            let is_stuck =
-                session.states.get(key).is_some_and(|state| !document.has_our_changes(state));
+            // An exchange that is stuck because a reply was lost starts over with heads. While this device's reply is
+            // queued, that would discard the peer's request, which released peat-mesh versions serve on arrival.
+            let is_stuck = !session.has_queued_reply(key)
+                && session.states.get(key).is_some_and(|state| !document.has_our_changes(state));
             if is_stuck && self.collections.mode(key) == SyncMode::FullHistory {
                 session.states.remove(key);
             }
@@ -280,4 +281,35 @@ fn state(document: &mut AutoCommit) -> DocumentState {
     let mut heads = document.get_heads();
     heads.sort_unstable();
     DocumentState { heads, json: json::document(document) }
+}
+
+#[cfg(test)]
+mod tests {
+    use automerge::sync::{Message, State, SyncDoc as _};
+    use iroh::SecretKey;
+
+    use super::*;
+    use crate::node::Change;
+
+    #[test]
+    fn poll_does_not_discard_a_request_whose_reply_is_queued() {
+        let mut config = NodeConfig::new("unit", "field", [1; 32].into());
+        config.pacing = Pacing::Unlimited;
+        let mut device = Replica::new(&config);
+        let write = Change::PutText { key: "messages:1".to_owned(), text: "hello".to_owned() };
+        let heads = device.write(&write).unwrap();
+        let (link, _) = device.open_session(SecretKey::from_bytes(&[2; 32]).public());
+        let (mut peer, mut state) = (AutoCommit::new(), State::new());
+
+        let offer = device.next_frame(link).unwrap();
+        let message = Message::decode(&offer.payload).unwrap();
+        peer.sync().receive_sync_message(&mut state, message).unwrap();
+        let request = peer.sync().generate_sync_message(&mut state).unwrap();
+        device.receive(link, Frame { payload: request.encode().into(), ..offer });
+        device.poll();
+
+        let reply = Message::decode(&device.next_frame(link).unwrap().payload).unwrap();
+        peer.sync().receive_sync_message(&mut state, reply).unwrap();
+        assert_eq!(peer.get_heads(), heads);
+    }
 }

@@ -70,6 +70,11 @@ impl Session {
         self.queue(Outgoing::Reply(key.to_owned()));
     }
 
+    /// Whether a reply about a document is queued.
+    pub(super) fn has_queued_reply(&self, key: &str) -> bool {
+        self.queued.contains(&Outgoing::Reply(key.to_owned()))
+    }
+
     /// Queues a frame. Returns `false` if the queue is full.
     pub(super) fn push(&mut self, frame: Frame) -> bool {
         if self.frames.len() >= FRAMES_MAX {
