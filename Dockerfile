@@ -15,17 +15,17 @@ RUN npm run build && rm -r node_modules
 
 FROM rust:1.95.0-slim-bookworm AS binary
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends clang g++ libclang-dev libssl-dev make mold pkg-config \
+    && apt-get install --yes --no-install-recommends clang g++ libclang-dev libssl-dev make pkg-config \
     && rm -r /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 COPY --from=ui /src/ui ui
 ARG REVISION=unknown
 # Cargo compares modification times, which don't show whether the cache was built from these sources, so only the
-# dependencies are reused. The compiler wrapper builds RocksDB nine times faster.
+# dependencies are reused.
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     rm -rf target/release/.fingerprint/peat-gateway* \
-    && CXX=/src/.ci/compiler/unity-clang++ PEAT_UI=required BUILD_REVISION="$REVISION" \
+    && CC=clang PEAT_UI=required BUILD_REVISION="$REVISION" \
         cargo build --release --locked --features full --bin peat-gateway \
         --config profile.release.package.peat-gateway.strip=false --config 'profile.release.lto="thin"' \
     && strip --strip-debug -o /peat-gateway target/release/peat-gateway

@@ -7,11 +7,11 @@ use std::time::{Duration, SystemTime};
 
 use crate::support::root;
 
-/// Returns whether `.ci/verdict` passes a run with this output, and its last line.
+/// Returns whether `.ci/lib/verdict` passes a run with this output, and its last line.
 fn verdict(output: &str, ci: &str) -> (bool, String) {
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     fs::write(&file, output).expect("the file is writable");
-    let run = Command::new(root().join(".ci/verdict")).arg(file.path()).env("CI", ci).output();
+    let run = Command::new(root().join(".ci/lib/verdict")).arg(file.path()).env("CI", ci).output();
     let run = run.expect("the script runs");
     let printed = String::from_utf8_lossy(&run.stdout);
     (run.status.success(), printed.lines().last().expect("a verdict").to_owned())

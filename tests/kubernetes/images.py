@@ -54,6 +54,6 @@ def build(root, binaries):
     from_scratch(base, os.environ["IMAGE_BASE"], "--env", "PATH=/usr/local/bin:/usr/bin")
     for tag, binary in binaries.items():
         run("strip", "-o", root / tag, binary)
-        offline(".ci/image", root / tag, f"{REPOSITORY}:{tag}", "--pull=never", "--isolation=chroot",
+        offline(".ci/lib/image", root / tag, f"{REPOSITORY}:{tag}", "--pull=never", "--isolation=chroot",
                 f"--build-context=base=docker-image://{base}")
         export(f"{REPOSITORY}:{tag}", tag)

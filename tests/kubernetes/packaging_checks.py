@@ -158,15 +158,15 @@ class Packages(unittest.TestCase):
 
     def test_the_workflows_are_valid_and_call_scripts_that_exist(self):
         workflows = list(Path(".github/workflows").glob("*.yaml"))
-        for script in re.findall(r"\.ci/[\w-]+", "".join(path.read_text() for path in workflows)):
+        for script in re.findall(r"\.ci/[\w/-]+", "".join(path.read_text() for path in workflows)):
             self.assertTrue(os.access(script, os.X_OK), script)
         needs(shutil.which("actionlint"), "actionlint")
         run("actionlint", *workflows)
 
     def test_release_notes_are_one_section_of_the_changelog(self):
         newest = re.search(r"^## (\S+).*\n((?:(?!## ).*\n)*)", Path("docs/changelog.md").read_text(), re.M)
-        self.assertEqual(run(".ci/notes", newest[1]).strip(), newest[2].strip())
-        self.assertIn("has no section", run(".ci/notes", "0.0.0", fails=True))
+        self.assertEqual(run(".ci/lib/notes", newest[1]).strip(), newest[2].strip())
+        self.assertIn("has no section", run(".ci/lib/notes", "0.0.0", fails=True))
 
 
 if __name__ == "__main__":

@@ -40,8 +40,8 @@ impl Worker {
         fs::write(directory.join("worker.properties"), worker).expect("a file");
         fs::write(directory.join("rows.properties"), connector).expect("a file");
         let libraries = ["connect", "debezium"].map(|part| {
-            let output = Command::new(root().join(".ci/kafka")).arg(part).output();
-            let output = output.expect(".ci/kafka runs");
+            let output = Command::new(root().join("tests/servers/kafka")).arg(part).output();
+            let output = output.expect("tests/servers/kafka runs");
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
             format!("{}/*", String::from_utf8_lossy(&output.stdout).trim())
         });

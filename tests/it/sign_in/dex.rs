@@ -20,7 +20,7 @@ const NAME: &str = "kilgore@kilgore.trout";
 #[ignore = "run by .ci/dex"]
 fn dex_signs_people_in_and_its_access_tokens_are_accepted() {
     support::runtime().block_on(async {
-        let installed = std::process::Command::new(root().join(".ci/dex")).arg("--install").output();
+        let installed = std::process::Command::new(root().join("tests/servers/dex")).output();
         let installed = installed.expect("the script can be run");
         assert!(installed.status.success(), "{installed:?}");
         let cluster = Cluster::start(1).await;

@@ -12,16 +12,16 @@ use serde_json::{Value, json};
 use super::certificates::{self, TestCa};
 use super::{not_run, ports, root, wait_for};
 
-/// The exit code of a `.ci` script whose program is unavailable on this machine.
+/// The exit code of an installer whose program is unavailable on this machine.
 const EXIT_UNAVAILABLE: i32 = 3;
 /// Timeout for a server to start responding.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The root token of a test's Vault.
 pub const VAULT_ROOT: &str = "canary-vault-root";
 
-/// Runs a `.ci` script to get a program's path. Prints `NOT RUN` if the program is unavailable.
+/// Runs an installer in `tests/servers` to get a program's path. Prints `NOT RUN` if the program is unavailable.
 pub fn program(script: &str, what: &str) -> Option<PathBuf> {
-    let script_path = root().join(".ci").join(script);
+    let script_path = root().join("tests/servers").join(script);
     let output = Command::new(script_path).output().expect("the script can be run");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     match output.status.code() {
@@ -33,7 +33,7 @@ pub fn program(script: &str, what: &str) -> Option<PathBuf> {
             not_run(what, stderr.trim());
             None
         }
-        _ => panic!(".ci/{script} failed: {}\n{stderr}", output.status),
+        _ => panic!("tests/servers/{script} failed: {}\n{stderr}", output.status),
     }
 }
 

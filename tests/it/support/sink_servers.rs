@@ -23,7 +23,7 @@ const MISSING: i32 = 3;
 /// Returns the gateway command as `.ci/dev` and `.ci/bench` run it: with servers, whose addresses are appended
 /// to its arguments.
 pub fn with_servers() -> Command {
-    let mut command = Command::new(root().join(".ci/with-servers"));
+    let mut command = Command::new(root().join(".ci/lib/with-servers"));
     command.arg(env!("CARGO_BIN_EXE_peat-gateway")).env_remove("PEAT_TEST_SEED");
     command
 }

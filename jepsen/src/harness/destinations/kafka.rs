@@ -25,7 +25,7 @@ pub(super) struct Kafka {
     pub(super) libraries: PathBuf,
 }
 
-/// Returns the directory of the broker's libraries: the configured one, or the one that `.ci/kafka` installed.
+/// Returns the directory of the broker's libraries: the configured one, or the one that `tests/servers/kafka` installed.
 pub(super) fn libraries() -> Result<PathBuf> {
     for program in ["java", "kcat"] {
         ensure!(
@@ -44,7 +44,7 @@ pub(super) fn libraries() -> Result<PathBuf> {
     };
     let found = variable(LIBRARIES_VARIABLE).or_else(installed);
     found.and_then(|directory| directory.canonicalize().ok()).with_context(|| {
-        format!("Kafka is not installed: set {LIBRARIES_VARIABLE} to the directory that .ci/kafka prints")
+        format!("Kafka is not installed: set {LIBRARIES_VARIABLE} to the directory that tests/servers/kafka prints")
     })
 }
 

@@ -31,7 +31,7 @@ const SUSTAINED_SHARE_MIN: f64 = 0.95;
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 const BASE58: &[u8; 58] = b"123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz";
 
-/// Returns the script that `.ci/automerge-repo` installs, if it and Node.js are present.
+/// Returns the script that `tests/servers/automerge-repo` installs, if it and Node.js are present.
 pub(super) fn find() -> Option<PathBuf> {
     let script = baselines::cache().join(NAME.replace(' ', "-")).join("server.mjs");
     (script.is_file() && machine::version(Path::new("node")).is_some()).then_some(script)
