@@ -1,9 +1,9 @@
 //! The scripts behind the README's test command.
 
-use std::fs::{self, File};
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, SystemTime};
 
 use crate::support::root;
 
@@ -32,38 +32,48 @@ fn a_run_with_skipped_parts_never_claims_that_all_tests_passed() {
     }
 }
 
-fn modified(path: &Path) -> SystemTime {
-    fs::metadata(path).and_then(|metadata| metadata.modified()).expect("the file exists")
+/// Writes a program that prints `text`. Only the module with the text is written again.
+fn write_clone(clone: &Path, text: &str) {
+    if !clone.exists() {
+        for directory in [".cargo", ".ci", "src"] {
+            fs::create_dir_all(clone.join(directory)).expect("a directory");
+        }
+        for file in [".cargo/unity-c++", ".ci/cargo", ".ci/setup", "rust-toolchain.toml"] {
+            symlink(root().join(file), clone.join(file)).expect("a link");
+        }
+        let manifest = "[package]\nname = 'peat-gateway-sample'\nedition = '2024'\n[workspace]";
+        fs::write(clone.join("Cargo.toml"), manifest).expect("the manifest");
+        fs::write(clone.join("src/main.rs"), "mod part; use part::main;").expect("the program");
+    }
+    let part = format!("pub fn main() {{ print!({text:?}) }}");
+    fs::write(clone.join("src/part.rs"), part).expect("the module");
 }
 
 #[test]
-fn clones_share_a_build_without_changes_to_their_files() {
+fn clones_that_share_a_target_directory_always_run_their_own_current_code() {
     let directory = tempfile::tempdir().unwrap();
-    let target = directory.path().join("target");
-    let run = |clone: &str, source: &str, function: &str| {
-        let clone = directory.path().join(clone);
-        fs::create_dir(&clone).unwrap();
-        fs::write(clone.join("lib.rs"), source).unwrap();
-        let written = modified(&clone.join("lib.rs"));
-        let status = Command::new("sh")
-            .args(["-euc", r#"git init -q; git add .; . "$0"; "$1""#])
-            .arg(root().join(".ci/sources"))
-            .arg(function)
-            .current_dir(&clone)
-            .env("CARGO_TARGET_DIR", &target)
-            .status();
-        assert!(status.unwrap().success());
-        assert_eq!(modified(&clone.join("lib.rs")), written);
-        written
+    let [first, second] = ["first", "second"].map(|name| directory.path().join(name));
+    // Returns what the program printed, and whether it was compiled.
+    let run = |clone: &Path| {
+        let mut cargo = Command::new(clone.join(".ci/cargo"));
+        cargo.args(["run", "--offline"]).env_remove("CARGO_TARGET_DIR");
+        let output = cargo.env("XDG_CACHE_HOME", directory.path()).output().unwrap();
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{log}");
+        (String::from_utf8(output.stdout).unwrap(), log.contains("Compiling"))
     };
-    let fingerprint = target.join("debug/.fingerprint/peat-gateway-1");
-    fs::create_dir_all(fingerprint.parent().unwrap()).unwrap();
-    let an_hour_ago = SystemTime::now() - Duration::from_secs(3600);
-    File::create(&fingerprint).unwrap().set_modified(an_hour_ago).unwrap();
-    run("first", "a", "note_sources");
+    // Both clones are older than every build, and neither is a Git repository.
+    write_clone(&first, "first");
+    write_clone(&second, "second");
+    assert_eq!(run(&first), ("first".into(), true));
+    assert_eq!(run(&second), ("second".into(), true));
+    assert_eq!(run(&first), ("first".into(), true));
+    assert_eq!(run(&first), ("first".into(), false));
 
-    let written = run("same", "a", "know_sources");
-    assert!(modified(&fingerprint) >= written, "the same sources need no new build");
-    run("other", "b", "know_sources");
-    assert!(!fingerprint.exists(), "other sources must be compiled");
+    write_clone(&first, "edited");
+    assert_eq!(run(&first), ("edited".into(), true));
+
+    fs::remove_dir_all(&first).unwrap();
+    fs::rename(&second, &first).unwrap();
+    assert_eq!(run(&first), ("second".into(), true));
 }
