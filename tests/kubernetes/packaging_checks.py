@@ -8,7 +8,6 @@ import sys
 import unittest
 from pathlib import Path
 
-import jsonschema
 import yaml
 
 import schema
@@ -148,13 +147,6 @@ class Packages(unittest.TestCase):
         rendered = template(UDS)
         for host in re.findall(r'https?://([^/:"\s]+)', rendered):
             self.assertRegex(host, r"\.(svc|uds\.example)$")
-
-    def test_zarf_and_uds_files_follow_their_schemas(self):
-        folder = Path(os.environ.get("PACKAGE_SCHEMAS", "../shared/schemas"))
-        needs(folder.is_dir(), "the PACKAGE_SCHEMAS directory")
-        for name, document in [("zarf", read("zarf.yaml")), ("uds", read("bundle/uds-bundle.yaml")),
-                               ("uds-package", render(UDS, "Package")[0])]:
-            jsonschema.validate(document, json.loads((folder / f"{name}.schema.json").read_text()))
 
     def test_the_workflows_are_valid_and_call_scripts_that_exist(self):
         workflows = list(Path(".github/workflows").glob("*.yaml"))

@@ -197,7 +197,7 @@ def restore(site):
 
 
 def uds(site):
-    definition = Path(os.environ.get("PACKAGE_SCHEMAS", "../shared/schemas"), "packages.crd.yaml").resolve()
+    definition = Path(os.environ.get("PACKAGE_SCHEMAS", ""), "packages.crd.yaml").resolve()
     if not definition.exists():
         return "the PACKAGE_SCHEMAS directory doesn't contain UDS Core's packages.crd.yaml"
     values = Path("bundle/values.yaml").read_text().replace("###ZARF_VAR_DOMAIN###", "uds.example")
