@@ -6,16 +6,10 @@
 //! running a simulation, both functions behave like libc's.
 
 use std::cell::{Cell, RefCell};
-use std::ffi::{c_int, c_uint, c_void};
 use std::time::Duration;
 
 use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{Rng, SeedableRng};
-
-/// Unix time at which simulations begin: 2027-01-15.
-const EPOCH: Duration = Duration::from_secs(1_800_000_000);
-/// The monotonic clock's reading when a simulation begins.
-const BOOT: Duration = Duration::from_secs(1_000);
+use rand_xoshiro::rand_core::SeedableRng;
 
 thread_local! {
     static ACTIVE: Cell<bool> = const { Cell::new(false) };
@@ -44,44 +38,59 @@ pub(super) fn set_wall_offset(offset: Duration) {
     WALL_OFFSET.set(offset);
 }
 
-/// The next number of this thread's sequence.
-fn next() -> u64 {
-    RANDOM.with_borrow_mut(Rng::next_u64)
-}
+#[cfg(target_os = "linux")]
+mod libc_overrides {
+    use std::ffi::{c_int, c_uint, c_void};
+    use std::time::Duration;
 
-/// Replaces libc's `getrandom`. `buffer` must have room for `length` bytes.
-#[expect(unsafe_code, reason = "replaces a libc function")]
-#[unsafe(no_mangle)]
-unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
-    if !ACTIVE.get() {
-        // SAFETY: the arguments are forwarded unchanged, so the caller's guarantees apply.
-        return unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags) as isize };
-    }
-    for (at, byte) in (0..length).zip(std::iter::repeat_with(next).flat_map(u64::to_ne_bytes)) {
-        // SAFETY: the caller guarantees that `buffer` has room for `length` bytes.
-        unsafe { buffer.cast::<u8>().add(at).write(byte) };
-    }
-    length as isize
-}
+    use rand_xoshiro::rand_core::Rng;
 
-/// Replaces libc's `clock_gettime`. `time` must be valid for a write.
-#[expect(unsafe_code, reason = "replaces a libc function")]
-#[unsafe(no_mangle)]
-unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut libc::timespec) -> c_int {
-    if !ACTIVE.get() {
-        // SAFETY: the arguments are forwarded unchanged, so the caller's guarantees apply.
-        return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) as c_int };
+    use super::{ACTIVE, ELAPSED, RANDOM, WALL_OFFSET};
+
+    /// Unix time at which simulations begin: 2027-01-15.
+    const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+    /// The monotonic clock's reading when a simulation begins.
+    const BOOT: Duration = Duration::from_secs(1_000);
+
+    /// The next number of this thread's sequence.
+    fn next() -> u64 {
+        RANDOM.with_borrow_mut(Rng::next_u64)
     }
-    let now = ELAPSED.get()
-        + match clock {
-            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => EPOCH + WALL_OFFSET.get(),
-            _ => BOOT,
+
+    /// Replaces libc's `getrandom`. `buffer` must have room for `length` bytes.
+    #[expect(unsafe_code, reason = "replaces a libc function")]
+    #[unsafe(no_mangle)]
+    unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
+        if !ACTIVE.get() {
+            // SAFETY: the arguments are forwarded unchanged, so the caller's guarantees apply.
+            return unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags) as isize };
+        }
+        for (at, byte) in (0..length).zip(std::iter::repeat_with(next).flat_map(u64::to_ne_bytes)) {
+            // SAFETY: the caller guarantees that `buffer` has room for `length` bytes.
+            unsafe { buffer.cast::<u8>().add(at).write(byte) };
+        }
+        length as isize
+    }
+
+    /// Replaces libc's `clock_gettime`. `time` must be valid for a write.
+    #[expect(unsafe_code, reason = "replaces a libc function")]
+    #[unsafe(no_mangle)]
+    unsafe extern "C" fn clock_gettime(clock: c_int, time: *mut libc::timespec) -> c_int {
+        if !ACTIVE.get() {
+            // SAFETY: the arguments are forwarded unchanged, so the caller's guarantees apply.
+            return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) as c_int };
+        }
+        let now = ELAPSED.get()
+            + match clock {
+                libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => EPOCH + WALL_OFFSET.get(),
+                _ => BOOT,
+            };
+        let now = libc::timespec {
+            tv_sec: now.as_secs() as libc::time_t,
+            tv_nsec: libc::c_long::from(now.subsec_nanos()),
         };
-    let now = libc::timespec {
-        tv_sec: now.as_secs() as libc::time_t,
-        tv_nsec: libc::c_long::from(now.subsec_nanos()),
-    };
-    // SAFETY: the caller guarantees that `time` is valid for writes.
-    unsafe { time.write(now) };
-    0
+        // SAFETY: the caller guarantees that `time` is valid for writes.
+        unsafe { time.write(now) };
+        0
+    }
 }

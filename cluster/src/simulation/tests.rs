@@ -44,6 +44,7 @@ struct Outcome {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "the simulation requires Linux")]
 fn every_invariant_holds_in_every_seed() {
     if let Ok(seed) = std::env::var(CHILD_SEED) {
         return one_seed(seed.parse().unwrap());
@@ -86,6 +87,7 @@ fn every_invariant_holds_in_every_seed() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "the simulation requires Linux")]
 fn same_seed_gives_the_same_run_in_another_process() {
     let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     let seeds = [1, 2, 3, 4, 5, 6];
@@ -98,6 +100,7 @@ fn same_seed_gives_the_same_run_in_another_process() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "the simulation requires Linux")]
 fn every_injected_bug_is_detected_by_its_invariant() {
     let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     for bug in Bug::ALL {

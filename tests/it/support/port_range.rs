@@ -1,8 +1,7 @@
 //! Consecutive loopback ports, for programs that are given one port and also bind the next ones.
 
 use std::net::{TcpListener, UdpSocket};
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::fd::OwnedFd;
 
 /// The first port of the first range. All ranges lie below the single ports of [`super::ports`].
 const PORT_MIN: u16 = 10_000;
@@ -15,8 +14,8 @@ const RANGES: u16 = 125;
 pub struct PortRange {
     /// The lowest port of the range.
     pub first: u16,
-    /// A socket whose name reserves the range across all processes.
-    _claim: UnixDatagram,
+    /// Reserves the range across all processes.
+    _claim: OwnedFd,
 }
 
 impl PortRange {
@@ -28,9 +27,7 @@ impl PortRange {
     }
 
     fn claim_at(first: u16) -> Option<Self> {
-        let name =
-            SocketAddr::from_abstract_name(format!("peat-gateway-test-range-{first}")).ok()?;
-        let claim = UnixDatagram::bind_addr(&name).ok()?;
+        let claim = super::ports::claim(&format!("peat-gateway-test-range-{first}"))?;
         (first..first + RANGE_PORTS).all(is_free).then_some(Self { first, _claim: claim })
     }
 }
