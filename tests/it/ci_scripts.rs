@@ -77,3 +77,23 @@ fn clones_that_share_a_target_directory_always_run_their_own_current_code() {
     fs::rename(&second, &first).unwrap();
     assert_eq!(run(&first), ("second".into(), true));
 }
+
+#[test]
+fn every_task_is_listed_and_described() {
+    let tasks = |arguments: &[&str]| {
+        let output = Command::new(root().join(".ci/tasks")).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let list = tasks(&[]);
+    let listed: Vec<_> =
+        list.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
+    for task in &listed {
+        assert!(!tasks(&[task]).is_empty(), "{task} must start with a comment");
+    }
+    for entry in fs::read_dir(root().join(".ci")).unwrap() {
+        let path = format!(".ci/{}", entry.unwrap().file_name().display());
+        let is_task = path != ".ci/lib" && path != ".ci/setup";
+        assert_eq!(listed.contains(&path.as_str()), is_task, "update .ci/tasks for {path}");
+    }
+}
