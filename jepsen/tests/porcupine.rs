@@ -26,7 +26,11 @@ fn the_search_and_porcupine_agree_on_generated_histories() {
     let program = match porcupine() {
         Ok(program) => program,
         Err(reason) => {
-            println!("NOT RUN on this machine: the comparison with Porcupine ({reason})");
+            writeln!(
+                std::io::stderr(),
+                "NOT RUN on this machine: the comparison with Porcupine ({reason})"
+            )
+            .ok();
             return;
         }
     };

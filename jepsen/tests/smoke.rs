@@ -3,6 +3,7 @@
 
 #![expect(clippy::print_stdout, reason = "tests print their results, or why they were skipped")]
 
+use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
@@ -12,7 +13,11 @@ use peat_gateway_jepsen::report::Results;
 #[test]
 fn smoke_run_installs_every_fault_and_finds_no_violation() {
     if !rustix::process::geteuid().is_root() {
-        println!("NOT RUN on this machine: the chaos suite's smoke run (it needs root)");
+        writeln!(
+            std::io::stderr(),
+            "NOT RUN on this machine: the chaos suite's smoke run (it needs root)"
+        )
+        .ok();
         return;
     }
     let program = Path::new(env!("CARGO_BIN_EXE_pg-jepsen"));
@@ -37,6 +42,10 @@ fn smoke_run_installs_every_fault_and_finds_no_violation() {
         let faults = results.figures.faults.iter();
         assert_eq!(faults.filter(|fault| fault.class == "destination-rollback").count(), 2);
     } else {
-        println!("NOT RUN: rollbacks of Redis and Postgres (they need the feature `full`)");
+        writeln!(
+            std::io::stderr(),
+            "NOT RUN: rollbacks of Redis and Postgres (they need the feature `full`)"
+        )
+        .ok();
     }
 }

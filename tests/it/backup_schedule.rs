@@ -111,7 +111,7 @@ fn every_node_with_the_directory_set_saves_its_own_and_keeps_the_newest() {
 fn a_full_backup_disk_is_logged_and_counted_and_the_node_keeps_running() {
     let _exclusive = support::exclusive();
     if let Err(reason) = disks::available(FileSystem::Ext4) {
-        println!("NOT RUN: {reason}");
+        support::not_run("a full backup disk", &reason);
         return;
     }
     support::runtime().block_on(async {

@@ -18,7 +18,7 @@ use crate::content_fidelity::replay;
 use crate::membership::run_page_in;
 use crate::support::cli::{self, CommandOutput, text};
 use crate::support::cluster::{ADMIN_TOKEN, Cluster};
-use crate::support::{self, deliveries, wait_for};
+use crate::support::{self, NOT_INSTALLED, deliveries, wait_for};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const FIELD: &str = "/orgs/acme/formations/field";
@@ -52,7 +52,7 @@ impl Fixture {
         let mut script = Command::new("script");
         script.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
         script.env("PEAT_ADMIN_TOKEN", ADMIN_TOKEN).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = script.spawn().expect("util-linux's script is installed");
+        let mut child = script.spawn().expect(NOT_INSTALLED);
         let mut terminal = child.stdin.take().expect("stdin is piped");
         writeln!(terminal, "{reply}").expect("the reply is typed");
         child.wait_with_output().expect("the command exits").into()

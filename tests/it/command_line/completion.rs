@@ -14,6 +14,7 @@ const LINES: [(&str, &str); 4] = [
 ];
 
 fn assert_completes(shell: &str, start: &str, load: &str) {
+    Command::new(shell).arg("--version").output().expect(crate::support::NOT_INSTALLED);
     let home = tempfile::tempdir().expect("a directory");
     std::fs::write(home.path().join("_peat-gateway"), cli::run(&["completions", shell]).stdout)
         .expect("the script");

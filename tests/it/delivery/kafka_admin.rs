@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 
 use super::{Fixture, TIMEOUT};
+use crate::support::NOT_INSTALLED;
 use crate::support::sink_servers::Server;
 use crate::support::wait_for;
 
@@ -119,7 +120,7 @@ pub(super) fn produce(kafka: &Server, topic: &str, lines: &str) {
         .args(["-P", "-b", &address, "-t", topic, "-K|", "-Z", "-Xpartitioner=murmur2_random"])
         .stdin(Stdio::piped())
         .spawn()
-        .expect("kcat is installed");
+        .expect(NOT_INSTALLED);
     kcat.stdin.take().expect("a pipe").write_all(lines.as_bytes()).expect("kcat reads");
     assert!(kcat.wait().expect("kcat's status").success());
 }

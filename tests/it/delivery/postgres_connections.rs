@@ -6,6 +6,7 @@ use std::process::Command;
 use serde_json::json;
 
 use super::{Fixture, run_scenario};
+use crate::support::NOT_INSTALLED;
 use crate::support::certificates::TestCa;
 use crate::support::cli::{self, CommandOutput};
 use crate::support::deliveries::text;
@@ -37,7 +38,7 @@ fn offer(fixture: &Fixture, string: &str, ca: Option<&str>) -> CommandOutput {
 fn assert_like_psql(fixture: &Fixture, string: &str, ca: Option<&str>, error: Option<&str>) {
     let mut psql = Command::new("psql");
     psql.args(["-XAtwc", "SELECT 1", string]).env("PGSSLROOTCERT", ca.unwrap_or("/nonexistent"));
-    let psql = psql.output().expect("psql is installed");
+    let psql = psql.output().expect(NOT_INSTALLED);
     assert_eq!(psql.status.success(), error.is_none(), "{string}: {psql:?}");
     let sink = offer(fixture, string, ca);
     assert_eq!(sink.code == 0, error.is_none(), "{string}: {}", sink.stderr);
@@ -55,7 +56,7 @@ fn follow_the_manual(server: &Server) {
     ] {
         let mut openssl = Command::new("openssl");
         let output = openssl.args(line.split(' ')).current_dir(server.directory()).output();
-        assert!(output.expect("openssl is installed").status.success(), "{line}");
+        assert!(output.expect(NOT_INSTALLED).status.success(), "{line}");
     }
 }
 
@@ -153,7 +154,7 @@ fn sink_skips_silent_hosts_and_standbys_and_follows_a_failover() {
             .arg(standby.directory().join("data"))
             .output();
         assert!(backup.as_ref().is_ok_and(|backup| backup.status.success()), "{backup:?}");
-        let standby = standby.started("").await.expect("Postgres is installed");
+        let standby = standby.started("").await.expect(NOT_INSTALLED);
         // With synchronous replication, the failover loses nothing.
         primary.query(&["ALTER SYSTEM SET synchronous_standby_names = '*'"]);
         primary.query(&["SELECT pg_reload_conf()"]);

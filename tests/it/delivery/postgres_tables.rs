@@ -9,7 +9,7 @@ use super::consumer::{start_devices, wait_delivered, write};
 use super::{Fixture, TIMEOUT, run_in_bursts};
 use crate::support::deliveries::text;
 use crate::support::sink_servers::{Kind, Server};
-use crate::support::{not_run, ports, root, wait_for};
+use crate::support::{NOT_INSTALLED, not_run, ports, root, wait_for};
 
 const PAYLOADS: [&str; 2] = ["patches", "state"];
 /// The exit code of `.ci/server` if the server isn't installed.
@@ -32,7 +32,7 @@ pub(super) fn psql(url: &str, statements: &str) -> String {
     std::fs::write(&script, statements).expect("the script");
     let mut command = Command::new("psql");
     command.args([url, "-XAtq1", "-v", "ON_ERROR_STOP=1", "-f"]).arg(script.path());
-    let output = command.env("PGCLIENTENCODING", "UTF8").output().expect("psql is installed");
+    let output = command.env("PGCLIENTENCODING", "UTF8").output().expect(NOT_INSTALLED);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("text")
 }
@@ -75,7 +75,7 @@ impl PgBouncer {
         .await;
         let Some(status) = exit else { return Some(pooler) };
         assert_eq!(status.code(), Some(MISSING), "PgBouncer exited");
-        not_run("delivery through PgBouncer", "pgbouncer is missing");
+        not_run("delivery through PgBouncer", "run tests/servers/install");
         None
     }
 }

@@ -43,7 +43,7 @@ impl Nginx {
         .await;
         let Some(status) = exit else { return Some(nginx) };
         assert_eq!(status.code(), Some(MISSING), "nginx exited");
-        not_run("client certificates behind nginx", "nginx is missing");
+        not_run("client certificates behind nginx", "run tests/servers/install");
         None
     }
 }

@@ -30,6 +30,7 @@ pub mod webhook;
 
 use std::fmt::Debug;
 use std::future::Future;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -56,11 +57,14 @@ pub fn now_ms() -> u64 {
     now.expect("it is after 1970").as_millis().try_into().expect("and before the year 584 million")
 }
 
-/// Reports that a scenario can't run on this machine, and why. The message is printed to both stdout
-/// and stderr.
+/// The message for a program that fails to start.
+pub const NOT_INSTALLED: &str =
+    "a program that this test needs is missing: run tests/servers/install";
+
+/// Reports that a scenario can't run on this machine, and why.
 pub fn not_run(what: &str, reason: &str) {
-    println!("NOT RUN on this machine: {what} ({reason})");
-    eprintln!("NOT RUN on this machine: {what} ({reason})");
+    // `cargo test` hides what a passing test prints with `eprintln!`.
+    writeln!(std::io::stderr(), "NOT RUN on this machine: {what} ({reason})").ok();
 }
 
 /// Timeout for a process to stop. A thread that is blocked on disk I/O stops only after the I/O completes.

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
+use super::NOT_INSTALLED;
 use super::api::Api;
 use super::browser::Browser;
 use super::key_servers::program;
@@ -27,7 +28,7 @@ impl Provider {
         let mut command = Command::new("node");
         command.arg(program("oidc-provider", "a test with an OpenID provider")?);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = command.kill_on_drop(true).spawn().expect("Node.js starts");
+        let mut process = command.kill_on_drop(true).spawn().expect(NOT_INSTALLED);
         let mut lines = BufReader::new(process.stdout.take().expect("a pipe")).lines();
         let url = lines.next_line().await.expect("text").expect("the provider prints its issuer");
         Some(Self { controls: Api::new(vec![url.clone()]), url, _process: process })

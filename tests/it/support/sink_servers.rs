@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::deliveries::lines;
-use super::{not_run, ports, root, wait_for};
+use super::{NOT_INSTALLED, not_run, ports, root, wait_for};
 
 /// Timeout for a server to start listening.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -169,11 +169,8 @@ impl Server {
             Kind::Postgres => ("psql", &[&address, "-XAtc"]),
             Kind::Nats => unreachable!("NATS has no client in Debian"),
         };
-        let output = Command::new(program)
-            .args(options)
-            .args(arguments)
-            .output()
-            .expect("the client is installed");
+        let output =
+            Command::new(program).args(options).args(arguments).output().expect(NOT_INSTALLED);
         assert!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("text")
     }

@@ -1,5 +1,6 @@
 //! Checks the order of the store's system calls, as seen by the kernel.
 
+use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -95,7 +96,11 @@ fn traced(test: &str, folder: &Path, fault: Option<&str>) -> Option<Result<usize
     let strace = trace::strace(&path, &[]);
     let possible = Command::new(&strace[0]).args(&strace[1..]).arg("true").output();
     if !possible.is_ok_and(|output| output.status.success()) {
-        eprintln!("NOT RUN on this machine: the trace of the store (strace can't trace here)");
+        writeln!(
+            std::io::stderr(),
+            "NOT RUN on this machine: the trace of the store (strace can't trace here)"
+        )
+        .ok();
         return None;
     }
     let mut command = Command::new(&strace[0]);

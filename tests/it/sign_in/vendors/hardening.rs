@@ -7,6 +7,7 @@ use reqwest::{Method, Url};
 use serde_json::json;
 
 use super::{Site, assert_response};
+use crate::support::NOT_INSTALLED;
 use crate::support::browser::Step;
 use crate::support::cli::{run, text};
 use crate::support::provider::CLIENT_SECRET;
@@ -88,7 +89,7 @@ impl Site {
             "req -x509 -nodes -days 10 -subj /CN=gateway -keyout key -out certificate -newkey";
         let mut openssl = Command::new("openssl");
         openssl.args(line.split(' ')).args(kind.split(' ')).current_dir(directory);
-        assert!(openssl.output().expect("openssl runs").status.success());
+        assert!(openssl.output().expect(NOT_INSTALLED).status.success());
         ["key", "certificate"]
             .map(|name| std::fs::read_to_string(directory.join(name)).expect(name))
     }

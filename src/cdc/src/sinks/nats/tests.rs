@@ -61,7 +61,7 @@ impl Server {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .expect("these tests need a nats-server: apt-get install nats-server");
+            .expect("these tests need a nats-server: run tests/servers/install");
         self.process = Some(process);
         let port = self.port;
         eventually("nats-server accepts connections", async || {

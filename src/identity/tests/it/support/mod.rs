@@ -6,6 +6,7 @@ pub(crate) mod ca;
 pub(crate) mod saml_provider;
 
 use std::fs;
+use std::io::Write;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::UNIX_EPOCH;
@@ -25,7 +26,7 @@ impl WorkDir {
     pub(crate) fn with(programs: &[&str]) -> Option<Self> {
         for program in programs {
             if Command::new(program).arg("version").output().is_err() {
-                eprintln!("NOT RUN on this machine: a credential test ({program} isn't installed)");
+                writeln!(std::io::stderr(), "NOT RUN on this machine: a credential test ({program}: run tests/servers/install)").ok();
                 return None;
             }
         }
