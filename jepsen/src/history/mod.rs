@@ -173,6 +173,8 @@ pub mod phase {
     pub const STUCK: &str = "stuck";
     /// The suite itself failed, and the run was aborted.
     pub const ABORTED: &str = "broken off";
+    #[doc(hidden)]
+    pub use ABORTED as BROKEN_OFF;
 }
 
 /// Reads a history.
