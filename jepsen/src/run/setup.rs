@@ -88,7 +88,13 @@ impl Testbed {
         let destinations = Destination::start_all(&settings.destinations, &network, directory);
         let destinations =
             Arc::new(destinations.context("start the servers that --destinations selects")?);
+        // A cluster bootstraps at the highest version that all members support. One node runs the previous build
+        // until its first restart, so that every node can later roll back to that build.
+        if let Some(previous) = &settings.previous {
+            cluster.node(0).binary.clone_from(previous);
+        }
         cluster.start()?;
+        cluster.node(0).binary.clone_from(&settings.gateway);
         cluster.leader(BOOTSTRAP_TIMEOUT).context("form a cluster")?;
 
         let post = |path: &str, body: &serde_json::Value| {
