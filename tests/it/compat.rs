@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_state::VERSION;
+use peat_gateway_state::command::CHECKPOINTS_FROM;
 use serde_json::{Map, Value, json};
 
 use crate::support::api::Api;
@@ -21,10 +22,11 @@ const TOKEN: &str = "token-of-the-compat-fixture";
 
 /// Paths whose responses differ after new nodes have joined, because this test changed the records or
 /// the records expired.
-const CHANGED: [&str; 4] = ["/orgs", "/cluster/settings", "/certificates", "/enrollments"];
+const CHANGED: [&str; 5] =
+    ["/orgs", "/cluster/settings", "/certificates", "/enrollments", "/access/tokens"];
 
-/// Returns the directories in `tests/fixtures/compat`, one for each build whose formats have since changed.
-fn fixtures() -> Vec<PathBuf> {
+/// Returns the directories in `tests/fixtures/compat`, one for each release.
+pub fn fixtures() -> Vec<PathBuf> {
     let root = support::root().join("tests/fixtures/compat");
     let entries = fs::read_dir(root).expect("the fixtures").map(|entry| entry.expect("one").path());
     let found: Vec<_> = entries.filter(|path| path.is_dir()).collect();
@@ -33,7 +35,7 @@ fn fixtures() -> Vec<PathBuf> {
 }
 
 /// Returns the cluster version of the build that generated a fixture, from its directory name `v<version>`.
-fn version_of(fixture: &Path) -> u16 {
+pub fn version_of(fixture: &Path) -> u16 {
     let name = fixture.file_name().and_then(|name| name.to_str()).expect("a folder");
     name.strip_prefix('v').and_then(|number| number.parse().ok()).expect("it names a version")
 }
@@ -92,23 +94,71 @@ async fn ready(api: &Api) {
     .await;
 }
 
+/// Gives a fixture's data directory to the first node of a prepared cluster.
+pub fn unpack(fixture: &Path, cluster: &mut Cluster) {
+    let parent = cluster.nodes[0].data.parent().expect("a parent").to_owned();
+    let unpacked = Command::new("tar")
+        .args(["-xzf".as_ref(), fixture.join("data.tar.gz").as_os_str()])
+        .args(["-C".as_ref(), parent.as_os_str()])
+        .status();
+    assert!(unpacked.expect("tar runs").success());
+    fs::rename(parent.join("data"), &cluster.nodes[0].data).expect("the directory moves");
+    cluster.set("PEAT_KEK", KEK);
+    cluster.set("PEAT_CLUSTER_TOKEN", TOKEN);
+    cluster.set("PEAT_PROMOTE_AFTER_MS", "1000");
+}
+
+/// Starts the other two nodes, and waits until they are voters in the cluster of the running first node.
+pub async fn join_others(cluster: &mut Cluster) {
+    let api = cluster.api(0);
+    ready(&api).await;
+    let member = format!("127.0.0.1:{}", cluster.nodes[0].peer_port);
+    for node in &mut cluster.nodes[1..] {
+        node.unset("PEAT_INITIAL_PEERS");
+        node.set("PEAT_JOIN", &member);
+        node.start();
+    }
+    wait_for("three voters", JOIN_TIMEOUT, || async {
+        let cluster = api.get_json("/cluster").await?;
+        let nodes = cluster["nodes"].as_array().cloned().unwrap_or_default();
+        match nodes.iter().filter(|node| node["voter"] == true).count() {
+            3 => Ok(()),
+            _ => Err(cluster.to_string()),
+        }
+    })
+    .await;
+    cluster.wait_ready().await;
+}
+
+async fn features_of_version_8_are_rejected(api: &Api) {
+    let retention = json!({ "max_bytes": 1 << 30 });
+    let act = json!({ "kind": "limit_history", "retention": retention });
+    for (method, path, body) in [
+        (reqwest::Method::PUT, "/orgs/new/history/retention", retention),
+        (reqwest::Method::POST, "/orgs/new/approvals", json!({ "act": act, "reason": "disk" })),
+    ] {
+        let problem = api.send(method, path, Some(&body), &[]).await.expect("a response").json();
+        assert_eq!(problem["code"], "version_not_enabled", "{problem}");
+        assert!(problem["detail"].to_string().contains("cluster upgrade"), "{problem}");
+    }
+    if cfg!(feature = "oidc") {
+        // Earlier builds can't read a provider that has a setting they don't know.
+        let provider =
+            json!({ "issuer_url": "https://idp.invalid", "client_id": "c", "max_age_s": 60 });
+        let sent = api.send(reqwest::Method::POST, "/orgs/new/idps", Some(&provider), &[]);
+        let problem = sent.await.expect("a response").json();
+        assert_eq!(problem["code"], "version_not_enabled", "{problem}");
+        assert!(problem["detail"].to_string().contains("max_age_s"), "{problem}");
+    }
+}
+
 #[test]
 fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_nodes_join() {
     let _exclusive = support::exclusive();
     support::runtime().block_on(async {
         for fixture in fixtures() {
             let mut cluster = Cluster::prepare(3);
-            let parent = cluster.nodes[0].data.parent().expect("a parent").to_owned();
-            let unpacked = Command::new("tar")
-                .args(["-xzf".as_ref(), fixture.join("data.tar.gz").as_os_str()])
-                .args(["-C".as_ref(), parent.as_os_str()])
-                .status();
-            assert!(unpacked.expect("tar runs").success());
-            fs::rename(parent.join("data"), &cluster.nodes[0].data).expect("the directory moves");
-            cluster.set("PEAT_KEK", KEK);
-            cluster.set("PEAT_CLUSTER_TOKEN", TOKEN);
-            cluster.set("PEAT_PROMOTE_AFTER_MS", "1000");
-            let member = format!("127.0.0.1:{}", cluster.nodes[0].peer_port);
+            unpack(&fixture, &mut cluster);
             let responses =
                 fs::read_to_string(fixture.join("answers.json")).expect("the responses");
             let responses: Value = serde_json::from_str(&responses).expect("JSON");
@@ -142,31 +192,11 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             let version = version_of(&fixture);
             let shown = api.read("/cluster").await;
             let upgrade = (&shown["version"], &shown["upgrade"]["to"]);
-            assert_eq!(upgrade, (&json!(version), &json!(VERSION)));
+            assert_eq!(upgrade, (&json!(version), &json!((version < VERSION).then_some(VERSION))));
             let new = json!({ "org_id": "new", "display_name": "New" });
             api.create("/orgs", &new).await;
-            let retention = json!({ "max_bytes": 1 << 30 });
-            let act = json!({ "kind": "limit_history", "retention": retention });
-            for (method, path, body) in [
-                (reqwest::Method::PUT, "/orgs/new/history/retention", retention),
-                (
-                    reqwest::Method::POST,
-                    "/orgs/new/approvals",
-                    json!({ "act": act, "reason": "disk" }),
-                ),
-            ] {
-                let problem = api.send(method, path, Some(&body), &[]).await.unwrap().json();
-                assert_eq!(problem["code"], "version_not_enabled", "{problem}");
-                assert!(problem["detail"].to_string().contains("cluster upgrade"), "{problem}");
-            }
-            if cfg!(feature = "oidc") {
-                // Earlier builds can't read a provider that has a setting they don't know.
-                let provider =
-                    json!({ "issuer_url": "https://idp.invalid", "client_id": "c", "max_age_s": 60 });
-                let sent = api.send(reqwest::Method::POST, "/orgs/new/idps", Some(&provider), &[]);
-                let problem = sent.await.unwrap().json();
-                assert_eq!(problem["code"], "version_not_enabled", "{problem}");
-                assert!(problem["detail"].to_string().contains("max_age_s"), "{problem}");
+            if version < CHECKPOINTS_FROM {
+                features_of_version_8_are_rejected(&api).await;
             }
             let raised =
                 wait_for("the upgrade to be finished", Duration::from_secs(30), || async {
@@ -201,21 +231,7 @@ fn data_directory_of_an_earlier_build_is_opened_with_everything_in_it_and_new_no
             assert_eq!(api.read("/orgs/new").await["display_name"], "New");
 
             // New nodes join the upgraded cluster and get all its records.
-            for node in &mut cluster.nodes[1..] {
-                node.unset("PEAT_INITIAL_PEERS");
-                node.set("PEAT_JOIN", &member);
-                node.start();
-            }
-            wait_for("three voters", JOIN_TIMEOUT, || async {
-                let cluster = api.get_json("/cluster").await?;
-                let nodes = cluster["nodes"].as_array().cloned().unwrap_or_default();
-                match nodes.iter().filter(|node| node["voter"] == true).count() {
-                    3 => Ok(()),
-                    _ => Err(cluster.to_string()),
-                }
-            })
-            .await;
-            cluster.wait_ready().await;
+            join_others(&mut cluster).await;
             cluster.wait_equal().await;
             let joined = cluster.api(2);
             for (path, expected) in responses {

@@ -1,4 +1,7 @@
 //! Two builds side by side: a rolling upgrade from the previous build, and a rollback (INV-1, INV-10).
+//!
+//! Until a format changes, both builds support the same cluster versions. The cluster therefore starts from the newest
+//! fixture with a lower version than this build's, so that there is always an upgrade to finish.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,6 +12,7 @@ use peat_gateway_state::command::FIRST_VERSION;
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::compat;
 use crate::membership::run_page_in;
 use crate::support::cli;
 use crate::support::cluster::{BINARY, Cluster};
@@ -16,8 +20,6 @@ use crate::support::load::Load;
 use crate::support::random::seeded_rng;
 use crate::support::{self, previous, wait_for};
 
-/// The cluster version of the previous build.
-const PREVIOUS_VERSION: u16 = 7;
 /// Number of concurrent writers while nodes are upgraded.
 const WRITERS: usize = 6;
 /// Timeout for one step, sized for a busy machine.
@@ -31,8 +33,15 @@ struct Rolling {
     load: Load,
     rng: Rng,
     old: PathBuf,
-    /// Number of formations created. Each has a slot, regardless of which build applied the entry.
+    /// The cluster version before the upgrade is finished.
+    from: u16,
+    /// Number of formations. Each has a slot, regardless of which build applied the entry.
     formations: u64,
+}
+
+/// Returns the highest cluster version that the previous build supports, which is that of the newest fixture.
+fn previous_version() -> u16 {
+    compat::fixtures().iter().map(|fixture| compat::version_of(fixture)).max().expect("a fixture")
 }
 
 #[test]
@@ -49,10 +58,16 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
         let rng = seeded_rng("two builds");
         let mut cluster = Cluster::prepare(3);
         cluster.nodes.iter_mut().for_each(|node| node.binary = old.clone());
-        cluster.start_all();
-        cluster.wait_ready().await;
+        let fixtures = compat::fixtures().into_iter().map(|path| (compat::version_of(&path), path));
+        let older = fixtures.filter(|(version, _)| *version < VERSION);
+        let (from, fixture) = older.max().expect("an older fixture");
+        compat::unpack(&fixture, &mut cluster);
+        cluster.nodes[0].start();
+        compat::join_others(&mut cluster).await;
+        let formations = cluster.any().read("/formations").await;
+        let formations = formations.as_array().expect("a list").len() as u64;
         let load = Load::start(&cluster.any(), WRITERS).await;
-        let mut rolling = Rolling { cluster, load, rng, old: old.clone(), formations: 0 };
+        let mut rolling = Rolling { cluster, load, rng, old: old.clone(), from, formations };
         let new = json!({ "org_id": "field", "display_name": "Field" });
         rolling.cluster.any().create("/orgs", &new).await;
         rolling.create_formation().await;
@@ -83,9 +98,13 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
         rolling.settle("one node rolled back").await;
         rolling.swap_binary(1, Path::new(BINARY)).await;
 
+        rolling.stopped_node_blocks_the_upgrade().await;
         rolling.finish().await;
         let node = rolling.rng.usize(0..3);
         rolling.previous_build_is_kept_out(node).await;
+        if previous_version() == VERSION {
+            rolling.swap_binary(node, &old).await;
+        }
         rolling.rotate_leadership("the upgrade is finished").await;
         rolling.create_formation().await;
         rolling.settle("the upgrade is finished").await;
@@ -98,7 +117,7 @@ fn previous_build_and_this_one_run_side_by_side_until_the_upgrade_is_finished() 
 }
 
 #[test]
-fn previous_build_saves_a_snapshot_of_this_one_that_only_this_one_restores() {
+fn older_cli_saves_a_snapshot_that_only_a_build_of_its_cluster_version_restores() {
     let Ok(old) = previous::binary().map_err(|why| support::not_run("an older CLI", &why)) else {
         return;
     };
@@ -119,19 +138,31 @@ fn previous_build_saves_a_snapshot_of_this_one_that_only_this_one_restores() {
             run(new, "snapshot save new.snapshot -o json").json()["command_version"],
             VERSION
         );
-        assert_eq!(
-            run(new, "snapshot inspect old.snapshot -o json").json()["command_version"],
-            VERSION
-        );
-        run(&old, "snapshot restore old.snapshot --data-dir refused").failed(4);
-        let restored = run(new, "snapshot restore old.snapshot --data-dir restored -o json").json();
-        assert!(restored["rows"].as_u64() > Some(5), "{restored}");
 
-        let mut bytes =
-            std::fs::read(cluster.directory().join("old.snapshot")).expect("the snapshot");
-        bytes.pop();
-        std::fs::write(cluster.directory().join("cut.snapshot"), bytes).expect("written");
-        run(new, "snapshot inspect cut.snapshot").failed(4);
+        // The CLI of cluster version 7 sends no `User-Agent`, and gets the snapshot in a wrapper.
+        let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+        let request = http.get(format!("{url}/cluster/snapshot"));
+        let response = request.bearer_auth(support::cluster::ADMIN_TOKEN).send().await;
+        let wrapped = response.expect("a response").bytes().await.expect("a snapshot");
+        let headers = wrapped.windows(8).filter(|bytes| bytes == b"PEATSNAP").count();
+        assert_eq!(headers, 2, "the wrapper and the snapshot have a header each");
+        std::fs::write(cluster.directory().join("wrapped.snapshot"), wrapped).expect("written");
+
+        for name in ["old", "wrapped"] {
+            let file = format!("{name}.snapshot");
+            let inspected = run(new, &format!("snapshot inspect {file} -o json")).json();
+            assert_eq!(inspected["command_version"], VERSION);
+            let restore = format!("snapshot restore {file} -o json --data-dir {name}");
+            let by_old = run(&old, &format!("{restore}-by-old"));
+            assert_eq!(by_old.code, if previous_version() < VERSION { 4 } else { 0 }, "{by_old:?}");
+            let restored = run(new, &restore).json();
+            assert!(restored["rows"].as_u64() > Some(5), "{restored}");
+
+            let mut bytes = std::fs::read(cluster.directory().join(file)).expect("the snapshot");
+            bytes.pop();
+            std::fs::write(cluster.directory().join("cut.snapshot"), bytes).expect("written");
+            run(new, "snapshot inspect cut.snapshot").failed(4);
+        }
     });
 }
 
@@ -231,13 +262,14 @@ impl Rolling {
 
     /// Checks that the cluster still has its previous version, and that a node of this build lists the
     /// members that block the upgrade.
-    async fn waits_for(&self, node: usize, blockers: &[&str]) {
+    async fn waits_for(&self, node: usize, old_nodes: &[&str]) {
+        let blockers = if previous_version() < VERSION { old_nodes } else { &[] };
         let api = self.cluster.api(node);
         let (old, new) =
-            (json!([FIRST_VERSION, PREVIOUS_VERSION]), json!([FIRST_VERSION, VERSION]));
+            (json!([FIRST_VERSION, previous_version()]), json!([FIRST_VERSION, VERSION]));
         wait_for("all nodes to report their supported versions", STEP_TIMEOUT, || async {
             let shown = api.get_json("/cluster").await?;
-            assert_eq!(shown["version"], PREVIOUS_VERSION, "{shown}");
+            assert_eq!(shown["version"], self.from, "{shown}");
             let reasons = shown["upgrade"]["held_back_by"].to_string();
             let mut nodes = shown["nodes"].as_array().expect("nodes").iter();
             let knows_upgrade = |node: &Value| {
@@ -251,15 +283,33 @@ impl Rolling {
         })
         .await;
         if !blockers.is_empty() {
-            let response = api.send(Method::POST, "/cluster/upgrade", None, &[]).await;
-            let response = response.expect("a response");
-            let code = response.json()["code"].clone();
-            assert_eq!(
-                (response.status, &code),
-                (409, &json!("upgrade_held_back")),
-                "{response:?}"
-            );
+            self.is_held_back_by(node, blockers[0]).await;
         }
+    }
+
+    /// Checks that a node that is down blocks the upgrade, because it might return with an older build.
+    async fn stopped_node_blocks_the_upgrade(&mut self) {
+        let leader = self.cluster.leader().await;
+        let follower = (leader + 1) % 3;
+        self.cluster.nodes[follower].stop();
+        self.progress().await;
+        self.is_held_back_by(leader, &format!("node-{}", follower + 1)).await;
+        self.cluster.start_all();
+        self.cluster.wait_ready().await;
+    }
+
+    /// Checks that a node rejects the request to finish the upgrade, and names the blocker.
+    async fn is_held_back_by(&self, node: usize, blocker: &str) {
+        let response =
+            self.cluster.api(node).send(Method::POST, "/cluster/upgrade", None, &[]).await;
+        let response = response.expect("a response");
+        let problem = response.json();
+        assert_eq!(
+            (response.status, &problem["code"]),
+            (409, &json!("upgrade_held_back")),
+            "{problem}"
+        );
+        assert!(problem["detail"].to_string().contains(blocker), "{problem}");
     }
 
     /// Finishes the upgrade through a random node, and waits until every node has the new version.
@@ -271,7 +321,7 @@ impl Rolling {
             if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
         })
         .await;
-        assert_eq!(raised, json!({ "from": PREVIOUS_VERSION, "to": VERSION }));
+        assert_eq!(raised, json!({ "from": self.from, "to": VERSION }));
         for node in 0..3 {
             wait_for("the node to have the new version", STEP_TIMEOUT, || async {
                 let shown = self.cluster.api(node).get_json("/cluster").await?;
@@ -291,13 +341,20 @@ impl Rolling {
         })
         .await;
         self.cluster.nodes[node].stop();
+        let marked = std::fs::read_to_string(&data).expect("FORMAT");
+        if previous_version() == VERSION {
+            // No newer version exists yet, so mark the directory as the next upgrade will.
+            let [this, next] =
+                [VERSION, VERSION + 1].map(|number| format!("cluster version {number}"));
+            std::fs::write(&data, marked.replace(&this, &next)).expect("written");
+        }
         self.cluster.nodes[node].binary = self.old.clone();
         self.cluster.nodes[node].start();
         let status = self.cluster.nodes[node].wait_exit(STEP_TIMEOUT).await;
         let log = self.cluster.nodes[node].log_tail();
         assert_eq!(status.code(), Some(1), "{log}");
-        // This is the previous build's wording. Later builds log "that last ran here".
-        assert!(log.contains("start the newer build that ran here"), "{log}");
+        assert!(log.contains("start the newer build that last ran here"), "{log}");
+        std::fs::write(&data, marked).expect("written");
         self.cluster.nodes[node].binary = PathBuf::from(BINARY);
         self.cluster.start_all();
         self.cluster.wait_ready().await;

@@ -204,8 +204,11 @@ def upgrade(site):
     install_again(site, "./previous-chart --set image.tag=previous")
     cluster = site.settled()["cluster_id"]
     with site.load(), keeps_secrets(site):
-        assert_helm_rejects_upgrade_with_a_pod_down(site)
-        helm_rollout(site, f"--set image.tag={images.VERSION}").finish()
+        with down(site, PODS[0]), others_untouched(site, PODS[0]):
+            wait_for("the previous release to pause rollouts", lambda: pause_reason(site))
+            rollout = Rollout(site, f"{UPGRADE} --set image.tag={images.VERSION}; {STATUS}")
+            wait_reported(site, "the rollout is waiting")
+        rollout.finish()
         Rollout(site, "helm rollback peat-gateway --wait").finish()
         site.manual("Upgrade and restart", before=f"VERSION={images.VERSION}")
         assert not outdated_pods(site)

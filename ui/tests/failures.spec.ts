@@ -1,4 +1,4 @@
-import { PREVIOUS, eventually } from './support/cluster';
+import { PREVIOUS, PREVIOUS_HAS_OLDER_VERSION, eventually } from './support/cluster';
 import { inspectLooks } from './support/looks';
 import { COAST, FIELD, PROVIDER } from './support/site';
 import { expect, needs, test } from './support/test';
@@ -229,6 +229,16 @@ test('during an upgrade, an action that needs the new version names the blocking
 }) => {
   needs(PREVIOUS, 'the previous build');
   await spare.foundHalfUpgraded();
+  if (!PREVIOUS_HAS_OLDER_VERSION) {
+    const status = await spare.api('GET', '/cluster');
+    status.nodes.find(({ name }: { name: string }) => name === 'node-3').supports[1] = status.version;
+    // The stream would replace this status with the real one, so it never opens.
+    await page.route(/\/watch\b/, () => {});
+    await page.route(
+      (url) => url.pathname === '/cluster',
+      (route) => route.fulfill({ json: status }),
+    );
+  }
   await user.enter(spare, '/access/tokens');
   await user.click('New API token');
   await user.fillAll({ Name: 'early', Role: 'monitor' });

@@ -1,6 +1,6 @@
 // The UI's ten main tasks. Each starts from the overview and has a budget of clicks.
 
-import { type Cluster, PREVIOUS, end, eventually } from './support/cluster';
+import { type Cluster, PREVIOUS, PREVIOUS_HAS_OLDER_VERSION, end, eventually } from './support/cluster';
 import { COAST, FIELD, type Site } from './support/site';
 import { expect, needs, test } from './support/test';
 import type { User } from './support/user';
@@ -188,6 +188,11 @@ job('create a formation and a token for 20 devices', 4, async ({ user, site, mis
 job('see which node blocks an upgrade, and finish it', 2, async ({ user, spare, mishap }) => {
   needs(PREVIOUS, 'the previous build');
   await spare.foundHalfUpgraded();
+  // A node that is down blocks an upgrade, whatever its build.
+  if (!PREVIOUS_HAS_OLDER_VERSION) {
+    await spare.kill(({ name }) => name === 'node-3');
+    await spare.leader();
+  }
   await user.enter(spare);
   await expect(user.link(/is blocked.*node-3/)).toBeVisible();
   await spare.kill(({ name }) => name === 'node-3');

@@ -1,7 +1,7 @@
-import { type ChildProcess, exec, spawn } from 'node:child_process';
+import { type ChildProcess, exec, execFileSync, spawn } from 'node:child_process';
 import { randomBytes, randomInt, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { type RequestListener, type Server, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -12,6 +12,14 @@ import { Balancer } from './balancer';
 
 export const BINARY = process.env.UI_TEST_BINARY ?? 'peat-gateway';
 export const PREVIOUS = process.env.UI_TEST_PREVIOUS;
+
+const FIXTURES = '../tests/fixtures/compat';
+const RELEASED_VERSIONS = readdirSync(FIXTURES).flatMap((name) => name.match(/\d+/)?.map(Number) ?? []);
+const VERSION = Number(
+  /const VERSION: u16 = (\d+)/.exec(readFileSync('../cluster/state/src/lib.rs', 'utf8'))![1],
+);
+/** False until a format changes after a release. Until then, the previous build blocks no upgrade. */
+export const PREVIOUS_HAS_OLDER_VERSION = !RELEASED_VERSIONS.includes(VERSION);
 
 export function eventually(check: () => Promise<unknown>) {
   return expect(check).toPass({ timeout: 120_000, intervals: [100, 200] });
@@ -56,14 +64,30 @@ export class Cluster {
   #processes: ChildProcess[] = [];
   #servers: Server[] = [];
 
-  async found(size: number, binary = BINARY) {
+  async found(size: number) {
     await this.plan(size);
-    await this.startMissing(binary);
+    await this.startMissing();
   }
 
-  /** Bootstraps three nodes with the previous build, and upgrades all but node-3. */
+  /** Starts three nodes of the previous build at an older cluster version, and upgrades all but node-3. */
   async foundHalfUpgraded() {
-    await this.found(3, PREVIOUS);
+    await this.plan(3);
+    const older = Math.max(...RELEASED_VERSIONS.filter((version) => version < VERSION));
+    const data = `${this.directory}/node-1`;
+    mkdirSync(data, { mode: 0o700 });
+    execFileSync('tar', ['-xzf', `${FIXTURES}/v${older}/data.tar.gz`, '-C', data, '--strip-components=1']);
+    // These must match tests/fixtures/compat/make.
+    this.secrets.PEAT_KEK = '5a'.repeat(32);
+    Object.assign(this.settings, {
+      PEAT_CLUSTER_TOKEN: 'token-of-the-compat-fixture',
+      PEAT_INITIAL_PEERS: undefined,
+      PEAT_JOIN: this.nodes[0]!.peer,
+      PEAT_PROMOTE_AFTER_MS: '1000',
+    });
+    await this.startMissing(PREVIOUS);
+    await eventually(async () =>
+      expect((await this.api('GET', '/cluster')).nodes).toMatchObject(Array(3).fill({ voter: true })),
+    );
     await this.kill(({ name }) => name !== 'node-3');
     await this.startMissing();
     // The previous build would serve its own UI.
