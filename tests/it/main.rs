@@ -59,6 +59,7 @@ mod overview;
 mod packaging;
 mod peat_node;
 mod process_environment;
+mod released_cli;
 mod released_peers;
 mod rotation;
 mod secrets;
