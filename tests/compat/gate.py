@@ -1,0 +1,80 @@
+"""Compares the public interfaces with those of the last release. See docs/compatibility.md."""
+import argparse
+import gc
+import gzip
+import json
+import sys
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import NamedTuple
+
+import command_line
+import json_schema
+import listing
+import openapi
+import reference
+import rust_api
+from rustdoc import Json, Workspace
+
+ROOT = Path(__file__).resolve().parents[2]
+RELEASED = ROOT / "tests/compat/released"
+
+
+class Interface(NamedTuple):
+    name: str
+    # Describes the current interface. It gets the released description, to probe for names that are now hidden.
+    describe: Callable[[Json], Json]
+    breaks: Callable[[Json, Json], Iterable[str]] = listing.breaks
+
+
+def read(path: str) -> str:
+    return (ROOT / path).read_text(encoding="utf-8")
+
+
+def interfaces(binary: Path) -> list[Interface]:
+    run = command_line.runner(binary)
+    documented = list(reference.settings(read("docs/reference/configuration.md")))
+    return [
+        Interface("http-api", lambda _: json.loads(read("docs/reference/openapi.json")), openapi.breaks),
+        Interface("error-codes", lambda _: reference.error_codes(read("docs/reference/errors.md"))),
+        Interface("metrics", lambda _: reference.metrics(read("docs/reference/metrics.md"))),
+        Interface("chart-values", lambda _: json.loads(read("chart/peat-gateway/values.schema.json")), json_schema.breaks),
+        Interface("apply-files", lambda _: json.loads(read("docs/reference/config.schema.json")), json_schema.breaks),
+        Interface("cli", lambda released: command_line.commands(run, released)),
+        Interface("settings", lambda released: command_line.settings(run, [*released, *documented])),
+        Interface("rust-api", lambda _: rust_api.describe(Workspace(ROOT).crates()),
+                  lambda released, current: rust_api.breaks(released, current, read("docs/changelog.md"))),
+    ]
+
+
+def check(interfaces: list[Interface], directory: Path, record: bool) -> int:
+    """Prints the breaks, and returns the exit status."""
+    status = 0
+    for name, describe, breaks in interfaces:
+        file = directory / f"{name}.json.gz"
+        released = json.loads(gzip.decompress(file.read_bytes()))
+        current = describe(released)
+        found = list(dict.fromkeys(breaks(released, current)))
+        print(f"{name}: {'INCOMPATIBLE' if found else 'compatible'}", *found, sep="\n  ", flush=True)
+        if record:
+            write(file, current)
+        elif found:
+            status = 1
+    if status:
+        print("These changes would break users of the last release. docs/compatibility.md lists the alternatives.")
+    return status
+
+
+def write(file: Path, description: Json) -> None:
+    # Compressed, so that a rename across the repository can't rewrite what was released.
+    file.write_bytes(gzip.compress(json.dumps(description, indent=1, sort_keys=True).encode(), mtime=0))
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(prog=".ci/compat", description=__doc__)
+    parser.add_argument("binary", type=Path, help="peat-gateway with the feature `full`, next to its dev and bench programs")
+    parser.add_argument("--record", action="store_true", help="record the current interfaces as released")
+    given = parser.parse_args()
+    # Collections would take most of the time while rustdoc's output is loaded.
+    gc.disable()
+    sys.exit(check(interfaces(given.binary.resolve()), RELEASED, given.record))

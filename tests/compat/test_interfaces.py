@@ -1,0 +1,150 @@
+"""Injects changes into the gateway's real interfaces, other than the Rust API."""
+import contextlib
+import io
+import json
+import os
+import tempfile
+import unittest
+from collections.abc import Iterable
+from functools import reduce
+from pathlib import Path
+
+import command_line
+import gate
+import json_schema
+import listing
+import openapi
+import reference
+from rustdoc import Json
+
+REMOVE = object()
+STRING = {"type": "string"}
+
+
+def changed(document: Json, path: str, value: Json) -> Json:
+    """Returns a copy with a value set, removed, or, if the path ends in `+`, appended. Spaces separate the keys."""
+    document = json.loads(json.dumps(document))
+    *parents, last = path.split()
+    parent = reduce(dict.__getitem__, parents, document)
+    if last == "+":
+        parent.append(value)
+    elif value is REMOVE:
+        del parent[last]
+    else:
+        parent[last] = value
+    return document
+
+
+class Interfaces(unittest.TestCase):
+    def expect(self, breaks: Iterable[str], expected: str | None) -> None:
+        """Asserts that a message contains the expected text or, for `None`, that there are no breaks."""
+        if expected:
+            self.assertIn(expected, "\n".join(breaks))
+        else:
+            self.assertEqual(list(breaks), [])
+
+    def test_http_api(self) -> None:
+        released = json.loads(gate.read("docs/reference/openapi.json"))
+        released["paths"] = {path: released["paths"][path] for path in ("/orgs", "/orgs/{org_id}/sinks", "/health")}
+        view, body = "components schemas OrganizationView", "components schemas NewOrganization"
+        parameter, enum = {"in": "query", "name": "x", "schema": STRING}, STRING | {"enum": ["x"]}
+        for path, value, expected in [
+            ("paths /orgs post", REMOVE, "POST /orgs: removed"),
+            ("paths /orgs post operationId", "x", "lost `operation ID create_organization`"),
+            ("paths /orgs post responses 202", {}, "gained `status 202`"),
+            ("paths /orgs get parameters", [], "lost `query limit`"),
+            ("paths /orgs get parameters +", parameter | {"required": True}, "gained `required query x`"),
+            ("paths /health get security", [{"bearer": []}], "lost `authentication by nothing`"),
+            (f"{view} properties org_id", REMOVE, "[].org_id: removed"),
+            (f"{view} properties org_id type", ["string", "null"], ".org_id: can now be any null"),
+            (f"{view} required", [], ".org_id: is now optional"),
+            (f"{view} properties x", enum, "must allow unknown values"),
+            (f"{body} required +", "quotas", ".quotas: is now required"),
+            (f"{body} properties quotas", REMOVE, ".quotas: removed"),
+            (f"{body} properties org_id maxLength", 3, ".org_id: changed `maxLength`"),
+            ("components schemas HealthStatus enum +", "x", '.status: can now be "x"'),
+            ("components schemas SinkType oneOf +", {"type": "object", "properties": {"X": STRING}, "required": ["X"]}, ".sink_type."),
+            ("components schemas Start enum", ["latest"], 'no longer accepts "earliest"'),
+            ("components schemas FileSink properties x", STRING, "released clients reject unknown fields"),
+            ("paths /new", released["paths"]["/orgs"], None),
+            ("paths /orgs get parameters +", parameter, None),
+            (f"{view} properties x", {"anyOf": [enum, STRING]}, None),
+            (f"{body} properties x", enum, None),
+            (f"{body} required", [], None),
+            ("components schemas Start enum +", "x", None),
+        ]:
+            with self.subTest(path, expected=expected):
+                self.expect(openapi.breaks(released, changed(released, path, value)), expected)
+        self.expect(openapi.breaks(released, json.loads(json.dumps(released).replace("OrganizationView", "Renamed"))), None)
+
+    def test_chart_values(self) -> None:
+        released = json.loads(gate.read("chart/peat-gateway/values.schema.json"))
+        for path, value, expected in [
+            ("properties image properties tag", REMOVE, ".image.tag: removed"),
+            ("properties replicas", STRING, ".replicas: no longer accepts"),
+            ("properties guardRollouts enum", [True], ".guardRollouts: no longer accepts"),
+            ("properties mesh properties formations minimum", 99, "changed `minimum`"),
+            ("properties global additionalProperties", False, ".global.*: no longer accepts"),
+            ("required", ["x"], ".x: is now required"),
+            ("properties mesh properties formations minimum", -1, None),
+            ("properties x", STRING, None),
+        ]:
+            with self.subTest(path, expected=expected):
+                self.expect(json_schema.breaks(released, changed(released, path, value)), expected)
+
+    def test_metrics_and_error_codes(self) -> None:
+        for name, parse, old, new, expected in [
+            ("metrics", reference.metrics, "`peat_build_info`", "`peat_build`", "peat_build_info: removed"),
+            ("metrics", reference.metrics, "| counter |", "| gauge |", "lost `type counter`"),
+            ("metrics", reference.metrics, "`route`, ", "", "lost `label route`"),
+            ("metrics", reference.metrics, "`route`, ", "`route`, `x`, ", "gained `label x`"),
+            ("metrics", reference.metrics, "| `peat_build_info`", "| `x` | gauge |  | All | New. |\n| `peat_build_info`", None),
+            ("errors", reference.error_codes, "`overloaded`", "`busy`", "overloaded: removed"),
+            ("errors", reference.error_codes, "| 507 |", "| 503 |", "lost `status 507`"),
+            ("errors", reference.error_codes, "`overloaded`", "`overloaded`, `busy`", None),
+        ]:
+            with self.subTest(old, new=new):
+                page = gate.read(f"docs/reference/{name}.md")
+                self.assertIn(old, page)
+                self.expect(listing.breaks(parse(page), parse(page.replace(old, new))), expected)
+
+    def test_cli(self) -> None:
+        # The release is simulated by editing the binary's help.
+        for command, now, before, expected in [
+            ("org create", "--display-name", "--title", "--title: removed"),
+            ("org create", "-o, --output", "-f, --output", "lost `short form -f`"),
+            ("org create", "values: table", "values: xml, table", "lost `value xml`"),
+            ("org create", "default: table", "default: json", "lost `default json`"),
+            ("org create", "[PEAT_URL", "[PEAT_X", "lost `variable PEAT_X`"),
+            ("org create", "--url <URL>", "--url", "gained `needs a value`"),
+            ("completions", "<SHELL>", "[SHELL]", "#1: gained `required`"),
+            ("completions", "<SHELL>", "", "gained `at least 1 required arguments`"),
+            ("org create", "      --display-name", "", None),
+            ("config check", "--writes-in-flight-max", "--writes-under-way-max", None),
+            ("role", "\n  revoke ", "\n  withdraw ", None),
+        ]:
+            with self.subTest(command, before=before):
+                self.assertIn(now, run([*command.split(), "-h"], {}))
+                command = f"peat-gateway {command}"
+                released = command_line.commands(lambda *given: run(*given).replace(now, before), [], command)
+                self.expect(listing.breaks(released, command_line.commands(run, released, command)), expected)
+        released = {"peat-gateway config x": []}
+        self.expect(listing.breaks(released, command_line.commands(run, released, "peat-gateway config")), "config x: removed")
+
+    def test_settings(self) -> None:
+        documented = {"gateway.bind", "PEAT_KEK", "PEAT_KEK_FILE"}
+        self.assertLess(documented, set(reference.settings(gate.read("docs/reference/configuration.md"))))
+        kept = documented | {"cluster.writes_under_way_max", "PEAT_WRITES_UNDER_WAY_MAX"}
+        self.assertEqual(command_line.settings(run, kept | {"gateway.gone", "gone.bind", "PEAT_GONE"}).keys(), kept)
+
+    def test_a_break_fails_the_gate_until_it_is_recorded(self) -> None:
+        interfaces = [gate.Interface("broken", lambda _: {}), gate.Interface("intact", lambda released: released)]
+        with tempfile.TemporaryDirectory() as directory, contextlib.redirect_stdout(io.StringIO()):
+            for interface in interfaces:
+                gate.write(Path(directory, f"{interface.name}.json.gz"), {"x": []})
+            statuses = [gate.check(interfaces, Path(directory), record) for record in (False, False, True, False)]
+        self.assertEqual(statuses, [1, 1, 0, 0])
+
+
+def run(arguments: list[str], variables: dict[str, str]) -> str:
+    return command_line.runner(Path(os.environ["COMPAT_TEST_BINARY"]))(arguments, variables)
