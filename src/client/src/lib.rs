@@ -32,4 +32,4 @@ pub use client::Client;
 pub use error::Error;
 pub use peat_gateway_api_types as types;
 pub use request::Request;
-pub use response::{Response, STREAM_STALL_TIMEOUT, Stream};
+pub use response::{Decoded, Response, STREAM_STALL_TIMEOUT, Stream};

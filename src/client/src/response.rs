@@ -9,6 +9,7 @@ use peat_gateway_api_types::exact_json::ExactJson;
 use reqwest::Url;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::Error;
 use crate::error::root_cause;
@@ -24,6 +25,16 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 pub struct Response<T = Value> {
     content: Content,
     body: PhantomData<fn() -> T>,
+}
+
+/// An object from a gateway that may be newer than this client.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Decoded<T> {
+    /// The object has the type `T`.
+    Known(T),
+    /// `T` can't represent the object, for example because it has an enum value that this client doesn't know.
+    Unknown(Value),
 }
 
 /// The untyped part of a response.
@@ -45,7 +56,7 @@ impl<T> Response<T> {
     /// Returns the body as a `T`.
     ///
     /// # Errors
-    /// The body doesn't have that type, for example because a newer gateway added an enum variant.
+    /// The body doesn't have that type, for example because of an unknown enum value. See [`Response::decode_tolerant`].
     pub fn decode(&self) -> Result<T, Error>
     where
         T: DeserializeOwned,
@@ -53,6 +64,14 @@ impl<T> Response<T> {
         // Not from `json`, which has rounded the numbers in documents.
         let bytes = if self.content.bytes.is_empty() { b"null" } else { &self.content.bytes[..] };
         serde_json::from_slice(bytes).map_err(|error| unexpected(&self.content.url, error))
+    }
+
+    /// Returns the body as a `T` if it has that type, and otherwise as JSON.
+    pub fn decode_tolerant(&self) -> Decoded<T>
+    where
+        T: DeserializeOwned,
+    {
+        self.decode().map_or_else(|_| Decoded::Unknown(self.json().clone()), Decoded::Known)
     }
 
     /// Returns the body as JSON, or `Null` if there is none.
@@ -78,6 +97,22 @@ impl<T> Response<T> {
     /// Returns a query parameter of the next page's URL.
     pub fn next_parameter(&self, name: &str) -> Option<String> {
         self.content.next_parameter(name)
+    }
+}
+
+impl<T: DeserializeOwned> Response<Vec<T>> {
+    /// Decodes each item of a list separately, so that an unknown value in one item doesn't affect the others.
+    ///
+    /// # Errors
+    /// The body isn't a list.
+    pub fn decode_items(&self) -> Result<Vec<Decoded<T>>, Error> {
+        let items: Vec<&RawValue> = serde_json::from_slice(&self.content.bytes)
+            .map_err(|error| unexpected(&self.content.url, error))?;
+        let decode = |(index, item): (usize, &RawValue)| match serde_json::from_str(item.get()) {
+            Ok(known) => Decoded::Known(known),
+            Err(_) => Decoded::Unknown(self.json()[index].clone()),
+        };
+        Ok(items.into_iter().enumerate().map(decode).collect())
     }
 }
 

@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpSocket};
 
-use crate::{Client, Error, Request, requests};
+use crate::{Client, Decoded, Error, Request, requests};
 
 /// A script entry that closes the connection after reading the request.
 const HANG_UP: &str = "";
@@ -77,6 +77,33 @@ fn client(urls: &[&str], retries: usize) -> Client {
 
 fn write() -> Request<TwoPersonRule> {
     requests::set_two_person_rule("acme", &TwoPersonRule { enabled: true })
+}
+
+#[tokio::test]
+async fn an_unknown_enum_value_affects_only_its_own_object() {
+    const HITS: &str = concat!(
+        "200 OK\n\n",
+        r#"[{"kind": "sink", "name": "a", "path": "/a", "added": 1},"#,
+        r#" {"kind": "satellite", "name": "b", "path": "/b"}]"#
+    );
+    const HEALTH: &str = "200 OK\n\n{\"status\": \"dormant\", \"version\": \"9\"}";
+    let server = Server::start(&[HITS, HEALTH, APPLIED, APPLIED]).await;
+    let client = client(&[&server.url], 0);
+
+    let hits = client.list(requests::search()).await.unwrap();
+    assert!(hits.decode().is_err());
+    let [Decoded::Known(known), Decoded::Unknown(unknown)] = &hits.decode_items().unwrap()[..]
+    else {
+        panic!("expected a known and an unknown item");
+    };
+    assert_eq!((known.name.as_str(), &unknown["kind"]), ("a", &json!("satellite")));
+
+    let health = client.send(requests::health()).await.unwrap().decode_tolerant();
+    assert!(matches!(health, Decoded::Unknown(json) if json["status"] == "dormant"));
+    let rule = client.send(write()).await.unwrap().decode_tolerant();
+    assert!(matches!(rule, Decoded::Known(TwoPersonRule { enabled: true })));
+    let not_a_list = client.send(requests::search()).await.unwrap().decode_items();
+    assert!(matches!(not_a_list, Err(Error::Unexpected { .. })));
 }
 
 #[tokio::test]
