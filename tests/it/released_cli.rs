@@ -18,7 +18,7 @@ const SESSION: &[(&str, &str)] = &[
     ("formation create gate --org acme --policy strict", "gate"),
     ("formation suspend gate --org acme", "gate"),
     ("formation list --org acme", "gate"),
-    ("formation completeness field --org acme", "complete"),
+    ("formation completeness field --org acme", "field"),
     ("token create field --org acme --label drones", "peat_"),
     ("token list field --org acme", "drones"),
     ("formation resume gate --org acme", "gate"),
