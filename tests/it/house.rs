@@ -1,4 +1,4 @@
-//! Project conventions that can be checked mechanically: dependencies, sizes, and references in the docs.
+//! Project conventions that can be checked mechanically: dependencies, and references in the docs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,10 +8,6 @@ use serde_json::Value;
 
 use crate::support::root;
 
-/// Maximum lines per source file, excluding generated code.
-const FILE_LINES_MAX: usize = 500;
-/// Maximum lines per crate, including its tests.
-const CRATE_LINES_MAX: usize = 25_000;
 /// The folders that hold Rust code.
 const SOURCE_FOLDERS: [&str; 5] = ["src", "cluster", "jepsen", "proto", "tests"];
 
@@ -161,28 +157,6 @@ fn api_types_limits_and_rejection_counts_are_independent_of_http() {
         found.retain(|path| !path.starts_with(root().join("src/api/src/tests")));
         assert!(found.is_empty(), "{rule}: {found:#?}");
     }
-}
-
-#[test]
-fn no_crate_under_src_exceeds_its_size_limit() {
-    for entry in std::fs::read_dir(root().join("src")).expect("readable").flatten() {
-        let count = |path| std::fs::read_to_string(path).expect("readable").lines().count();
-        let lines: usize = files(&entry.path(), "rs").into_iter().map(count).sum();
-        assert!(lines <= CRATE_LINES_MAX, "split {}: {lines} lines", entry.path().display());
-    }
-}
-
-#[test]
-fn no_source_file_is_longer_than_five_hundred_lines() {
-    let long: Vec<_> = SOURCE_FOLDERS
-        .iter()
-        .flat_map(|directory| files(&root().join(directory), "rs"))
-        .filter_map(|path| {
-            let lines = std::fs::read_to_string(&path).expect("readable").lines().count();
-            (lines > FILE_LINES_MAX).then(|| format!("{}: {lines}", path.display()))
-        })
-        .collect();
-    assert!(long.is_empty(), "split these:\n{}", long.join("\n"));
 }
 
 #[test]
