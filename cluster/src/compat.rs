@@ -3,12 +3,8 @@
 //!
 //! Each module of aliases is re-exported by the module that it is named after.
 
-use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
-
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use std::time::Duration;
 
 use crate::config::PeerTls;
 use crate::handle::Handle;
@@ -41,30 +37,6 @@ impl Handle {
     }
 }
 
-/// Calls [`pem::read_file`] and returns the error as text.
-#[doc(hidden)]
-pub fn read(path: &Path) -> Result<Vec<u8>, String> {
-    crate::pem::read_file(path).map_err(|error| error.to_string())
-}
-
-/// Calls [`pem::parse_certificates`] and returns the error as text.
-#[doc(hidden)]
-pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    crate::pem::parse_certificates(pem).map_err(|error| error.to_string())
-}
-
-/// Calls [`pem::parse_private_key`] and returns the error as text.
-#[doc(hidden)]
-pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
-    crate::pem::parse_private_key(pem).map_err(|error| error.to_string())
-}
-
-/// Calls [`pem::validity_period`] and returns the error as text.
-#[doc(hidden)]
-pub fn validity(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, String> {
-    crate::pem::validity_period(certificate).map_err(|error| error.to_string())
-}
-
 /// Calls [`tls::validate`] and returns the error as text.
 #[doc(hidden)]
 pub fn check_peer_tls(files: &PeerTls, own_address: &str) -> Result<(), String> {
@@ -91,10 +63,6 @@ pub(crate) mod handle {
 
 pub(crate) mod membership {
     pub use crate::membership::{InitialMembers as Founders, MembershipCommand as MembershipOrder};
-}
-
-pub(crate) mod pem {
-    pub use crate::pem::leaf_first as key_owner_first;
 }
 
 #[doc(hidden)]

@@ -23,7 +23,6 @@
 //! * [`handle`]: the interface for the rest of the gateway.
 //! * [`health`]: a node's alarms.
 //! * [`listen`]: listening on both IP families.
-//! * [`pem`]: certificate and key files. [`saved_text`]: decoding of hand-edited text files.
 //! * [`store`]: the log's files, the RocksDB layout, group commit, recovery, snapshots.
 //! * [`wire`]: our own encodings, on disk and between nodes.
 //! * [`transport`]: gRPC with mTLS.
@@ -37,7 +36,6 @@ pub mod backup;
 mod blocking;
 #[cfg(any(test, feature = "mutants"))]
 pub mod bugs;
-pub mod causes;
 mod compat;
 pub mod config;
 pub mod error;
@@ -47,10 +45,8 @@ mod identity;
 pub mod listen;
 pub mod membership;
 pub mod node;
-pub mod pem;
 mod raft;
 mod request;
-pub mod saved_text;
 #[cfg(test)]
 mod simulation;
 mod status;
@@ -81,6 +77,7 @@ pub use membership::{
 };
 pub use node::peer_query::{MemberResponse, PeerQueryHandler};
 pub use node::{Node, WriteCounts};
+pub use peat_gateway_host::{causes, pem, saved_text};
 pub use store::tap::Tap;
 pub use store::tap_changes::{KeyDepth, Touched};
 pub use transport::tls::validate as validate_peer_tls;

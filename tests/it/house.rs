@@ -94,7 +94,12 @@ fn dependencies_point_one_way() {
         set(&["peat-gateway-identity", "peat-gateway-state"])
     );
     assert_eq!(ours("peat-gateway-trace"), BTreeSet::new());
-    let below = set(&["peat-gateway-proto", "peat-gateway-state", "peat-gateway-trace"]);
+    let below = set(&[
+        "peat-gateway-host",
+        "peat-gateway-proto",
+        "peat-gateway-state",
+        "peat-gateway-trace",
+    ]);
     assert_eq!(ours("peat-gateway-cluster"), below);
     let packages = metadata["packages"].as_array().expect("packages");
     for package in packages.iter().map(|package| package["name"].as_str().expect("a name")) {

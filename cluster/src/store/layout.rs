@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use peat_gateway_host::open_files::sst_files_max;
 use peat_gateway_state::Family;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BoundColumnFamily, Cache, DBCompressionType,
@@ -68,8 +69,6 @@ const MEMTABLES_MAX: i32 = 4;
 const WAL_BYTES_MAX: u64 = 128 << 20;
 /// Maximum number of concurrent background jobs. RocksDB splits two into one flush and one compaction.
 const BACKGROUND_JOBS_MAX: i32 = 2;
-/// Maximum number of open SST files, regardless of the open file limit.
-const OPEN_FILES_MAX: u16 = 512;
 /// Number of level-0 SST files that triggers a compaction of a family. A compaction rewrites all
 /// overlapping files, which is nearly all of them when writes are scattered. Each uncompacted file adds
 /// one filter check to a read.
@@ -191,12 +190,6 @@ pub(super) fn database_options() -> Options {
         return options.get_options_from_string("allow_fallocate=false").unwrap();
     }
     options
-}
-
-/// Returns how many SST files the store keeps open under this open file limit. Beyond that, the least used are
-/// closed.
-pub fn sst_files_max(open_file_limit: u64) -> u16 {
-    u16::try_from(open_file_limit / 4).map_or(OPEN_FILES_MAX, |files| files.min(OPEN_FILES_MAX))
 }
 
 /// Options per column family; clones share the block cache.

@@ -10,8 +10,8 @@ use axum::body::Body;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use peat_gateway_api_types::{FieldProblem, Problem};
-use peat_gateway_cluster::causes::chain;
 use peat_gateway_control::{Error, Kind};
+use peat_gateway_host::causes::chain;
 
 /// The content type of problem documents.
 pub(super) const CONTENT_TYPE: &str = "application/problem+json";

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::SystemTime;
 
-use peat_gateway_cluster::pem;
+use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::any_client;
 use rustls::ServerConfig;
 use sha2::{Digest, Sha256};

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use peat_gateway_client::{Builder, Client, Error, Request};
-use peat_gateway_cluster::pem;
-use peat_gateway_cluster::saved_text::{trim, unquoted};
 use peat_gateway_config::{Environment, Secret, path_argument, read_path};
+use peat_gateway_host::pem;
+use peat_gateway_host::saved_text::{trim, unquoted};
 use peat_gateway_net::trust;
 use rustls::pki_types::CertificateDer;
 use serde_json::Value;

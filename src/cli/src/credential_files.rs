@@ -6,7 +6,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_cluster::{pem, saved_text};
+use peat_gateway_host::{pem, saved_text};
 use zeroize::Zeroizing;
 
 use super::{Exit, Failure};

@@ -12,8 +12,8 @@ use peat_gateway_api_types::{
     PeerView, Policy, SecretText,
 };
 use peat_gateway_client::{Error, requests};
-use peat_gateway_cluster::saved_text::decode;
 use peat_gateway_config::{Process, path_argument};
+use peat_gateway_host::saved_text::decode;
 use serde_json::json;
 use zeroize::Zeroizing;
 

@@ -68,7 +68,7 @@ use peat_gateway_host::parent;
 pub use compat::{Answer, Call, CallError, Client, STREAM_STALL_TIMEOUT, Session, Streamed};
 pub use connection::{Connection, Context, read_ca_bundle};
 pub use output::Format;
-pub use peat_gateway_cluster::causes::chain;
+pub use peat_gateway_host::causes::chain;
 pub use peat_gateway_host::exit::Exit;
 use runtime::on_this_thread;
 

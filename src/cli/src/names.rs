@@ -11,7 +11,7 @@ use peat_gateway_api_types::{
     OrganizationView, ProviderView, RuleView, SinkView, TokenView,
 };
 use peat_gateway_client::{Request, requests};
-use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use serde_json::Value;
 

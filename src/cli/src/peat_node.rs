@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::{Args, ValueEnum};
 use peat_gateway_api_types::CredentialsView;
-use peat_gateway_cluster::saved_text::decode;
+use peat_gateway_host::saved_text::decode;
 use serde_json::Value;
 use zeroize::Zeroizing;
 

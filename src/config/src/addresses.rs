@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 
-use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_host::saved_text::trim;
 
 /// Validates an address that is advertised to devices: `host`, or `host:port` if the first formation's
 /// external port differs from its local one.

@@ -1,6 +1,6 @@
 //! Validates the sign-in settings.
 
-use peat_gateway_cluster::pem;
+use peat_gateway_host::pem;
 use peat_gateway_identity::oidc;
 use reqwest::Url;
 use reqwest::header::HeaderName;

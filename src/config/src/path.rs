@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
-use peat_gateway_cluster::saved_text::{trim, unquoted};
+use peat_gateway_host::saved_text::{trim, unquoted};
 
 /// Why a path is invalid. The message completes "… is".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use peat_gateway_cluster::saved_text::{trim, unquoted};
 use peat_gateway_host::environment::Environment;
+use peat_gateway_host::saved_text::{trim, unquoted};
 use zeroize::Zeroizing;
 
 use super::path;

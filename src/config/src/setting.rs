@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use peat_gateway_cluster::saved_text::{trim, unquoted};
+use peat_gateway_host::saved_text::{trim, unquoted};
 use peat_gateway_host::secret::Secret;
 use peat_gateway_keys::Kek;
 

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use peat_gateway_cluster::causes::chain;
-use peat_gateway_cluster::pem;
+use peat_gateway_host::causes::chain;
+use peat_gateway_host::pem;
 use peat_gateway_net::trust;
 use reqwest::{RequestBuilder, Response, StatusCode, header, redirect};
 use serde_json::Value;

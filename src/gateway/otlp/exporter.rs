@@ -12,7 +12,7 @@ use opentelemetry_otlp::{
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
-use peat_gateway_cluster::causes::chain;
+use peat_gateway_host::causes::chain;
 use reqwest::header::HeaderMap;
 use tokio::runtime::Handle;
 use tonic::metadata::MetadataMap;

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_cluster::causes::chain;
-use peat_gateway_cluster::pem;
+use peat_gateway_host::causes::chain;
 use peat_gateway_host::environment::Environment;
+use peat_gateway_host::pem;
 use peat_gateway_net::trust;
 use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};

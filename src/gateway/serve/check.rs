@@ -1,8 +1,8 @@
 //! Validates the files that the configuration refers to, for `config check`.
 
-use peat_gateway_cluster::causes::chain;
 use peat_gateway_cluster::validate_peer_tls;
 use peat_gateway_config::{Config, Problems, Process};
+use peat_gateway_host::causes::chain;
 
 use super::{ServeError, http, keyring, peer_tls};
 use crate::kubernetes::StatefulSet;

@@ -16,9 +16,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens};
 use peat_gateway_cluster::Handle;
-use peat_gateway_cluster::saved_text::decode;
 use peat_gateway_config::{Config, Secret, check_admin_tokens, check_cluster_token};
 use peat_gateway_control::notices::Notices;
+use peat_gateway_host::saved_text::decode;
 use peat_gateway_metrics::catalog;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Registry};
 use tokio::signal::unix::{SignalKind, signal};

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use peat_gateway_cluster::saved_text::decode;
 use zeroize::Zeroizing;
+
+use crate::saved_text::decode;
 
 /// The source of variables and files, which tests replace with a fake.
 pub trait Environment {

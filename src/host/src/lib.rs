@@ -1,5 +1,6 @@
 //! The process's interface to its host: clock, environment, files, signals, exit codes and health notices.
 
+pub mod causes;
 pub mod clock;
 mod compat;
 pub mod environment;
@@ -8,6 +9,8 @@ pub mod memory;
 pub mod notices;
 pub mod open_files;
 pub mod parent;
+pub mod pem;
 pub mod private_file;
+pub mod saved_text;
 pub mod secret;
 pub mod signals;

@@ -6,9 +6,10 @@
 //!
 //! Storage, the API and the observer enforce their shares. The shares of the node and of sinks are only reserved.
 
-use peat_gateway_cluster::store::sst_files_max;
 use rustix::process::{Resource, getrlimit};
 
+/// Maximum number of open SST files, regardless of the open file limit.
+const SST_FILES_MAX: u16 = 512;
 /// Maximum number of descriptors reserved for the Raft log, other nodes, the runtime, and files that are open briefly.
 const NODE_FILES_MAX: u64 = 128;
 /// Maximum number of API connections, regardless of the open file limit.
@@ -38,6 +39,12 @@ impl FileBudget {
         let connections = (unreserved - unreserved / 3).clamp(1, CONNECTIONS_MAX);
         Self { limit, connections, formation_files: unreserved.saturating_sub(connections) }
     }
+}
+
+/// Returns how many SST files the store keeps open under this open file limit. Beyond that, the least used are
+/// closed.
+pub fn sst_files_max(open_file_limit: u64) -> u16 {
+    u16::try_from(open_file_limit / 4).map_or(SST_FILES_MAX, |files| files.min(SST_FILES_MAX))
 }
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use peat_gateway_cluster::saved_text::{trim, unquoted};
 use thiserror::Error;
 use zeroize::Zeroizing;
+
+use crate::saved_text::{trim, unquoted};
 
 /// A secret string, such as a token. `Debug` redacts it, and its memory is zeroed on drop.
 #[derive(Clone)]

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use peat_gateway_cli::Failure;
-use peat_gateway_cluster::saved_text::{trim, unquoted};
 use peat_gateway_config::Environment;
+use peat_gateway_host::saved_text::{trim, unquoted};
 use peat_gateway_keys::envelope::MAGIC;
 use peat_gateway_keys::{Kek, KeySource, Keyring};
 use zeroize::Zeroizing;

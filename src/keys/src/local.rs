@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_host::saved_text::trim;
 use thiserror::Error;
 use zeroize::Zeroizing;
 

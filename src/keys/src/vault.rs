@@ -10,8 +10,8 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use peat_gateway_cluster::pem;
-use peat_gateway_cluster::saved_text::decode;
+use peat_gateway_host::pem;
+use peat_gateway_host::saved_text::decode;
 use peat_gateway_host::secret::Secret;
 use peat_gateway_net as net;
 use reqwest::{Client, Method, StatusCode};

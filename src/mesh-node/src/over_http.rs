@@ -12,8 +12,8 @@ use peat_gateway_api_types::{
 use peat_gateway_cli::credential_files::{self, unusable};
 use peat_gateway_cli::{Exit, Failure, read_ca_bundle, required_org};
 use peat_gateway_client::{Client, Error, Request, requests};
-use peat_gateway_cluster::pem;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::prove_possession;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::enrollment::Application;

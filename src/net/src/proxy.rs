@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use peat_gateway_cluster::saved_text::{trim, unquoted};
+use peat_gateway_host::saved_text::{trim, unquoted};
 use reqwest::{NoProxy, Proxy, Url};
 
 /// Every form of the local host that remains after URL normalization.

@@ -1,6 +1,6 @@
 //! Validates a sink's credentials before they are encrypted.
 
-use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_host::saved_text::trim;
 
 use super::credentials::{SecretText, SinkCredentials, TLS_FIELDS};
 use super::tls::Tls;

@@ -1,6 +1,6 @@
 //! Parsing and validation of a sink's `url` setting.
 
-use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
 use percent_encoding::percent_decode_str;
 use reqwest::Url;

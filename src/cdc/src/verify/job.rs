@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use peat_gateway_cluster::causes::chain;
+use peat_gateway_host::causes::chain;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::ReportJob;
 use peat_gateway_state::ids::{OrgId, SinkId};

@@ -9,8 +9,8 @@ use clap::Args;
 use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_api_types::audit::verify::Verifier;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
-use peat_gateway_cluster::saved_text::{decode, trim};
 use peat_gateway_config::path_argument;
+use peat_gateway_host::saved_text::{decode, trim};
 use peat_gateway_state::ids::PublicKey;
 use serde_json::json;
 

@@ -4,8 +4,8 @@ mod store;
 
 use clap::{Args, Subcommand};
 use peat_gateway_client::Client;
-use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_config::Process;
+use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::ids::OrgId;
 use serde_json::json;
 pub(crate) use store::{Contexts, SavedContext};

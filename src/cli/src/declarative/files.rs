@@ -5,7 +5,7 @@ use std::fmt;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use peat_gateway_cluster::saved_text::decode;
+use peat_gateway_host::saved_text::decode;
 use serde_saphyr::{MessageFormatter as _, Spanned, UserMessageFormatter};
 
 use super::format::{Document, List, Organization};

@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::Path;
 
 use peat_gateway_api_types::Credentials;
-use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_config::{Environment as _, Process, read_path};
+use peat_gateway_host::saved_text::trim;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::io::Read;
 
-use peat_gateway_cluster::saved_text::{decode, trim, unquoted};
+use peat_gateway_host::saved_text::{decode, trim, unquoted};
 
 /// The separators that are tried if the file has no `sep=` line.
 const SEPARATORS: [u8; 4] = *b",;\t|";

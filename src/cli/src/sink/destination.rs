@@ -7,8 +7,8 @@ use peat_gateway_api_types::{
     Credentials, Filter, OrderView, PayloadView, RedactedFields, SinkBody, SinkPatch, SinkType,
     SinkView, Start,
 };
-use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_config::{Environment, path_argument};
+use peat_gateway_host::saved_text::trim;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

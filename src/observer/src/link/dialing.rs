@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
-use peat_gateway_cluster::causes::chain;
+use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{

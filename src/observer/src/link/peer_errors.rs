@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use peat_gateway_cluster::causes::chain;
 use peat_gateway_control::completeness::GapReason;
 use peat_gateway_control::notices::Notices;
+use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::endpoint::{
     CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, LinkError,
 };

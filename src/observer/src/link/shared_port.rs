@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use peat_gateway_cluster::causes::chain;
 use peat_gateway_control::{Caller, Service};
+use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::endpoint::MeshEndpoint;
 use peat_gateway_mesh::enrollment::{

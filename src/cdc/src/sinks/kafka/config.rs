@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::{KafkaSink, SaslMechanism};
-use peat_gateway_cluster::saved_text::trim;
 use peat_gateway_config::addresses::{check_brokers, listed};
+use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::command::{DELIVERY_FROM, IMAGES_FROM};
 use peat_gateway_state::ids::NAME_BYTES_MAX;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::NatsSink;
-use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::command::{DELIVERY_FROM, FIRST_VERSION};
 use peat_gateway_state::record::SINK_TEXT_BYTES_MAX;
 

@@ -1,6 +1,6 @@
 //! Normalizes the contents of a NATS `.creds` file: a JWT and the seed of its key.
 
-use peat_gateway_cluster::saved_text::is_invisible;
+use peat_gateway_host::saved_text::is_invisible;
 use zeroize::Zeroizing;
 
 /// Restores the layout that the NATS tools write, which is the only one that the client accepts. Variables,

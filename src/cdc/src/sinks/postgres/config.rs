@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 pub(crate) use peat_gateway_api_types::PostgresSink;
-use peat_gateway_cluster::saved_text::trim;
+use peat_gateway_host::saved_text::trim;
 use peat_gateway_state::command::DELIVERY_FROM;
 use peat_gateway_state::record::SinkKind;
 

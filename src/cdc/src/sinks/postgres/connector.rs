@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_cluster::causes::chain;
+use peat_gateway_host::causes::chain;
 use peat_gateway_net::guard::Guard;
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig};

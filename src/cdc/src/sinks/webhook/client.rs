@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::BoxFuture;
-use peat_gateway_cluster::causes::chain;
 use peat_gateway_config::{Environment, Process};
+use peat_gateway_host::causes::chain;
 use peat_gateway_net::guard::Guard;
 use peat_gateway_net::proxy;
 use peat_gateway_state::ids::OrgId;
