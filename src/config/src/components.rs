@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use peat_gateway_host::kek::Kek;
 use peat_gateway_host::secret::Secret;
-use peat_gateway_keys::Kek;
 
 use super::network::Network;
 use super::raw::RawConfig;

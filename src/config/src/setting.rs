@@ -6,9 +6,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use peat_gateway_host::kek::Kek;
 use peat_gateway_host::saved_text::{trim, unquoted};
 use peat_gateway_host::secret::Secret;
-use peat_gateway_keys::Kek;
 
 use super::path;
 

@@ -121,7 +121,7 @@ mod tests {
         ];
         let first: Vec<String> = files.iter().map(|path| text(path)).collect();
         assert!(first[0].contains("BEGIN CERTIFICATE") && first[2].contains("PRIVATE KEY"));
-        assert!(peat_gateway_keys::Kek::parse(&first[3]).is_ok());
+        assert!(peat_gateway_host::kek::Kek::parse(&first[3]).is_ok());
         Secrets::load_or_generate(&directory, 2).unwrap();
         let second: Vec<String> = files.iter().map(|path| text(path)).collect();
         assert_eq!(first, second);

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::kek::Kek;
 use crate::notices::Notices;
 use crate::secret::{Secret, SecretError};
 
@@ -51,4 +52,11 @@ pub fn validity(certificate: &CertificateDer<'_>) -> Result<Range<SystemTime>, S
 
 pub(crate) mod pem {
     pub use crate::pem::leaf_first as key_owner_first;
+}
+
+#[doc(hidden)]
+impl Kek {
+    pub fn generate() -> Result<Self, String> {
+        Self::random().map_err(|error| error.to_string())
+    }
 }

@@ -5,6 +5,7 @@ pub mod clock;
 mod compat;
 pub mod environment;
 pub mod exit;
+pub mod kek;
 pub mod memory;
 pub mod notices;
 pub mod open_files;

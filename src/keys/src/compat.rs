@@ -3,17 +3,9 @@
 //! Each module of aliases is re-exported by the module that it is named after.
 
 use crate::Keyring;
-use crate::local::Kek;
 
 pub(crate) mod check {
     pub use crate::check::{MissingKeys as Lacking, missing_keys as lacking};
-}
-
-#[doc(hidden)]
-impl Kek {
-    pub fn generate() -> Result<Self, String> {
-        Self::random().map_err(|error| error.to_string())
-    }
 }
 
 #[doc(hidden)]
