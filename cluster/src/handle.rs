@@ -10,7 +10,7 @@ use peat_gateway_state::{Actor, Envelope};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::backup::SnapshotError;
+use crate::backup::{SnapshotError, store_error};
 use crate::error::{
     CommonVersionError, LivenessError, PeerTlsError, ProposeError, RaiseError, ReadIndexError,
     ReadinessError,
@@ -123,7 +123,7 @@ impl Handle {
         to: &mut dyn Write,
     ) -> Result<(), SnapshotError> {
         let written = self.parts.core.store.stream_snapshot(view, version_max, to);
-        written.map_err(|error| SnapshotError::of(&error))
+        written.map_err(|error| store_error(&error))
     }
 
     /// Returns the number of syncs, appends and applied entries since startup, for metrics.

@@ -10,7 +10,7 @@ use peat_gateway_state::ids::NodeId;
 use peat_gateway_state::record::{ClusterClock, ClusterKey, ClusterOrigin, ClusterSettings};
 use peat_gateway_state::{Space, codec};
 
-use super::{Inspection, Progress, SnapshotError, SnapshotMember, SpaceUse};
+use super::{Inspection, Progress, SnapshotError, SnapshotMember, SpaceUse, store_error};
 use crate::raft::StoredMembership;
 use crate::store::StoreError;
 use crate::store::restore::{SnapshotReader, unwrapped};
@@ -30,7 +30,7 @@ pub fn inspect(
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Inspection, SnapshotError> {
     let file = File::open(path).map_err(StoreError::file("open", path));
-    let file = file.map_err(|error| SnapshotError::of(&error))?;
+    let file = file.map_err(|error| store_error(&error))?;
     inspect_stream(BufReader::with_capacity(BUFFER_BYTES, file), progress)
 }
 
@@ -44,7 +44,7 @@ pub fn inspect_stream(
 ) -> Result<Inspection, SnapshotError> {
     let mut counted = CountingReader { from, bytes: 0 };
     let found = unwrapped(&mut counted).and_then(|snapshot| read(snapshot, progress));
-    Ok(Inspection { bytes: counted.bytes, ..found.map_err(|error| SnapshotError::of(&error))? })
+    Ok(Inspection { bytes: counted.bytes, ..found.map_err(|error| store_error(&error))? })
 }
 
 /// Verifies a snapshot that is being downloaded. If the cluster is newer than this build, the snapshot is wrapped;
@@ -56,7 +56,7 @@ pub fn inspect_download(
     from: impl Read,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Inspection, SnapshotError> {
-    read(from, progress).map_err(|error| SnapshotError::of(&error))
+    read(from, progress).map_err(|error| store_error(&error))
 }
 
 fn read(from: impl Read, progress: &mut dyn FnMut(Progress)) -> Result<Inspection, StoreError> {

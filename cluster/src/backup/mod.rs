@@ -17,10 +17,10 @@ mod restore;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+pub use peat_gateway_state::SnapshotError;
 pub use peat_gateway_state::apply::restore::Backup;
 use peat_gateway_state::ids::{Hash32, NodeId};
 use peat_gateway_state::record::ClusterOrigin;
-use thiserror::Error;
 
 use crate::causes::chain;
 use crate::error::StartError;
@@ -34,37 +34,23 @@ pub use restore::{Operator, restore};
 #[doc(hidden)]
 pub use crate::compat::backup::*;
 
-/// Why writing or inspecting a snapshot, a restore or a recovery failed.
-#[derive(Debug, Error)]
-pub enum SnapshotError {
-    /// The file or directory is unsuitable for the operation, or the request was rejected. Nothing was
-    /// changed, and retrying will not help.
-    #[error("{0}")]
-    Refused(String),
-    /// A disk, a database or a connection failed.
-    #[error("{0}")]
-    Failed(String),
+pub(crate) fn store_error(error: &StoreError) -> SnapshotError {
+    let text = chain(error);
+    match error {
+        StoreError::Snapshot(_) => SnapshotError::Refused(text),
+        StoreError::File { doing: "open", .. } => SnapshotError::Refused(text),
+        _ => SnapshotError::Failed(text),
+    }
 }
 
-impl SnapshotError {
-    pub(crate) fn of(error: &StoreError) -> Self {
-        let text = chain(error);
-        match error {
-            StoreError::Snapshot(_) => SnapshotError::Refused(text),
-            StoreError::File { doing: "open", .. } => SnapshotError::Refused(text),
-            _ => SnapshotError::Failed(text),
-        }
-    }
+fn directory_error(error: &StartError) -> SnapshotError {
+    SnapshotError::Refused(chain(error))
+}
 
-    fn of_directory(error: &StartError) -> Self {
-        SnapshotError::Refused(chain(error))
-    }
-
-    fn of_build(error: BuildError) -> Self {
-        match error {
-            BuildError::Store(error) => Self::of(&error),
-            BuildError::Start(error) => Self::of_directory(&error),
-        }
+fn build_error(error: BuildError) -> SnapshotError {
+    match error {
+        BuildError::Store(error) => store_error(&error),
+        BuildError::Start(error) => directory_error(&error),
     }
 }
 

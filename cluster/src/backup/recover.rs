@@ -11,7 +11,8 @@ use peat_gateway_state::ids::NodeId;
 use super::inspect::members;
 use super::restore::{Operator, Source, build_directory, from_file, generate_cluster_id};
 use super::{
-    PendingEntry, Progress, RecoveryPreview, RestoreOutcome, SnapshotError, inspect, unix_ms,
+    PendingEntry, Progress, RecoveryPreview, RestoreOutcome, SnapshotError, directory_error,
+    inspect, unix_ms,
 };
 use crate::store::restore::{Directory, Keep, RestoreOperation, Survivor, complete_switch};
 
@@ -54,7 +55,7 @@ pub fn recover(
     operator: &Operator,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<RestoreOutcome, SnapshotError> {
-    let directory_error = |error| SnapshotError::of_directory(&error);
+    let directory_error = |error| directory_error(&error);
     let directory = existing(data_dir)?;
     let lock = directory.lock().map_err(directory_error)?;
     if complete_switch(&directory).map_err(directory_error)? {
@@ -123,14 +124,14 @@ fn existing(data_dir: &Path) -> Result<Directory, SnapshotError> {
             data_dir.display()
         )));
     }
-    let directory_error = |error| SnapshotError::of_directory(&error);
+    let directory_error = |error| directory_error(&error);
     let directory = Directory::create(data_dir).map_err(directory_error)?;
     directory.check_not_retired().map_err(directory_error)?;
     Ok(directory)
 }
 
 fn open(data_dir: &Path) -> Result<(Directory, Survivor), SnapshotError> {
-    let directory_error = |error| SnapshotError::of_directory(&error);
+    let directory_error = |error| directory_error(&error);
     let directory = existing(data_dir)?;
     let lock = directory.lock().map_err(directory_error)?;
     directory.check_ours().map_err(directory_error)?;
@@ -148,14 +149,14 @@ fn survey_of(
             "{}; recover from a snapshot instead: --from-snapshot FILE",
             crate::causes::chain(&error)
         );
-        SnapshotError::of_directory(&directory.error(reason))
+        directory_error(&directory.error(reason))
     };
     let applied_hash = survivor.verify().map_err(corrupt)?;
     // A diverged state can be internally consistent, but must not become the state of a new cluster.
     if directory.check_in_service().is_err() {
         let reason = "its node took itself out of service (see the OUT-OF-SERVICE file); recover from another \
                       node's directory, or from a snapshot: --from-snapshot FILE";
-        return Err(SnapshotError::of_directory(&directory.error(reason.to_owned())));
+        return Err(directory_error(&directory.error(reason.to_owned())));
     }
     let kept_index = survivor.kept(keep);
     let pending = survivor.pending().map_err(corrupt)?;

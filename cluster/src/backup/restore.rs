@@ -8,7 +8,10 @@ use peat_gateway_state::apply::restore::{Backup, Facts};
 use peat_gateway_state::command::Actor;
 use peat_gateway_state::ids::NodeId;
 
-use super::{Inspection, NewCluster, Progress, RestoreOutcome, SnapshotError, inspect, unix_ms};
+use super::{
+    Inspection, NewCluster, Progress, RestoreOutcome, SnapshotError, build_error, directory_error,
+    inspect, unix_ms,
+};
 use crate::store::StoreError;
 use crate::store::restore::{
     AddRow, Built, Directory, Plan, RestoreOperation, Retire, SnapshotReader, StagingDirectory,
@@ -50,7 +53,7 @@ pub fn restore(
     operator: &Operator,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<RestoreOutcome, SnapshotError> {
-    let directory_error = |error| SnapshotError::of_directory(&error);
+    let directory_error = |error| directory_error(&error);
     let inspection = inspect(file, progress)?;
     let directory = Directory::create(data_dir).map_err(directory_error)?;
     let _lock = directory.lock().map_err(directory_error)?;
@@ -119,7 +122,7 @@ pub(super) fn build_directory(
     old_node: Option<u64>,
     fill: impl FnOnce(&mut AddRow<'_>) -> Result<(), StoreError>,
 ) -> Result<NewCluster, SnapshotError> {
-    let directory_error = |error| SnapshotError::of_directory(&error);
+    let directory_error = |error| directory_error(&error);
     let node_id = new_node_id(directory).map_err(directory_error)?;
     let (cluster_id, from_cluster) = (facts.cluster_id, facts.from_cluster);
     let from_index = facts.from_index;
@@ -129,7 +132,7 @@ pub(super) fn build_directory(
         Ok(built) => built,
         Err(error) => {
             staging.abandon();
-            return Err(SnapshotError::of_build(error));
+            return Err(build_error(error));
         }
     };
     let retire = old_node.map(|old| Retire {

@@ -36,11 +36,13 @@ pub mod outcome;
 pub mod query;
 pub mod record;
 pub mod rejection;
+mod snapshot_error;
 pub mod space;
 
 pub use apply::{Applied, EntryPosition, apply};
 pub use command::{Actor, Command, Envelope};
 pub use outcome::{Outcome, Rejection, RejectionKind};
+pub use snapshot_error::SnapshotError;
 pub use space::{Family, ReadError, Reader, Space};
 
 #[doc(hidden)]

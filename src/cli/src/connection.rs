@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use peat_gateway_client::{Builder, Client, Error, Request};
 use peat_gateway_config::{Environment, Secret, path_argument, read_path};
-use peat_gateway_host::pem;
+use peat_gateway_console::credential_files::read_ca_bundle;
 use peat_gateway_host::saved_text::{trim, unquoted};
 use peat_gateway_net::trust;
-use rustls::pki_types::CertificateDer;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -198,14 +197,6 @@ fn local_url(bind: Option<&str>, uses_tls: bool) -> String {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
     format!("{}://{address}", if uses_tls { "https" } else { "http" })
-}
-
-/// Reads a CA bundle.
-pub fn read_ca_bundle(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let found = pem::read_file(file).map_err(|error| error.to_string()).and_then(|pem| {
-        pem::parse_certificates(&pem).map_err(|why| format!("{}: {why}", file.display()))
-    });
-    found.map_err(|why| Error::Usage(format!("could not use the CA bundle {why}")))
 }
 
 fn read_token(environment: &dyn Environment, file: &Path) -> Result<Secret, Error> {

@@ -17,7 +17,6 @@ mod completeness;
 mod confirm;
 mod connection;
 mod contexts;
-pub mod credential_files;
 mod declarative;
 mod document;
 mod enrollment;
@@ -56,18 +55,18 @@ mod vitals;
 mod words;
 
 use std::ffi::OsString;
-use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use peat_gateway_client::Error;
-use peat_gateway_cluster::backup::SnapshotError;
+use peat_gateway_console::exit_of;
 use peat_gateway_host::parent;
 
 #[doc(hidden)]
 pub use compat::{Answer, Call, CallError, Client, STREAM_STALL_TIMEOUT, Session, Streamed};
-pub use connection::{Connection, Context, read_ca_bundle};
+pub use connection::{Connection, Context};
 pub use output::Format;
+pub use peat_gateway_console::credential_files::{self, read_ca_bundle};
+pub use peat_gateway_console::{Failure, required_org};
 pub use peat_gateway_host::causes::chain;
 pub use peat_gateway_host::exit::Exit;
 use runtime::on_this_thread;
@@ -143,76 +142,6 @@ pub enum Command {
     SupportBundle(support_bundle::Arguments),
 }
 
-/// A command failure: the message to print and the exit code.
-#[derive(Debug)]
-pub struct Failure {
-    exit: Exit,
-    /// The exit code of the process. It differs from `exit` for a result that only one command has.
-    code: u8,
-    message: String,
-}
-
-impl Failure {
-    /// Creates a failure with an exit code and a message.
-    pub fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, code: exit as u8, message: message.into() }
-    }
-
-    /// Creates a failure with a command's own exit code. [`Exit`] can't gain variants, because programs match on it.
-    pub fn with_code(code: u8, message: impl Into<String>) -> Self {
-        Self { exit: Exit::Failed, code, message: message.into() }
-    }
-
-    /// Returns the exit code.
-    pub fn exit(&self) -> Exit {
-        self.exit
-    }
-
-    /// Returns the message that is printed to stderr.
-    pub fn message(&self) -> &str {
-        &self.message
-    }
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        Self::new(exit_of(&error), error.to_string())
-    }
-}
-
-/// Returns the exit code of a command whose request failed.
-fn exit_of(error: &Error) -> Exit {
-    match error {
-        Error::Usage(_) => Exit::Usage,
-        Error::Unreachable { .. } => Exit::Unavailable,
-        Error::Lost { .. } => Exit::UnknownOutcome,
-        Error::Problem { code, .. } if code == "unknown_outcome" => Exit::UnknownOutcome,
-        Error::Problem { status, .. } => Exit::of_status(*status),
-        Error::Unexpected { .. } => Exit::Failed,
-    }
-}
-
-impl From<std::io::Error> for Failure {
-    fn from(error: std::io::Error) -> Self {
-        Self::new(Exit::Failed, error.to_string())
-    }
-}
-
-impl From<SnapshotError> for Failure {
-    fn from(error: SnapshotError) -> Self {
-        let exit = match &error {
-            SnapshotError::Refused(_) => Exit::Refused,
-            SnapshotError::Failed(_) => Exit::Failed,
-        };
-        Self::new(exit, error.to_string())
-    }
-}
-
-/// Returns the organization that a subcommand requires. clap can't make a global option required.
-pub fn required_org(org: Option<&str>) -> Result<&str, Failure> {
-    org.ok_or_else(|| Failure::new(Exit::Usage, "specify an organization: --org ORG"))
-}
-
 /// Returns the formation that a subcommand requires.
 fn required_formation(formation: Option<&str>) -> Result<&str, Failure> {
     let missing = || Failure::new(Exit::Usage, "specify a formation: --formation FORMATION");
@@ -225,7 +154,7 @@ pub fn parse_and_run<A: Parser>(
     run: impl FnOnce(A) -> Result<(), Failure>,
 ) -> ExitCode {
     if let Err(error) = parent::die_with_parent() {
-        return report(&Failure::new(Exit::Failed, error.to_string()));
+        return Failure::new(Exit::Failed, error.to_string()).report();
     }
     // HTTP clients, peers and sinks share one crypto provider. None can have been installed before this point.
     drop(rustls::crypto::ring::default_provider().install_default());
@@ -238,14 +167,8 @@ pub fn parse_and_run<A: Parser>(
     };
     match run(arguments) {
         Ok(()) => Exit::Done.into(),
-        Err(failure) => report(&failure),
+        Err(failure) => failure.report(),
     }
-}
-
-fn report(failure: &Failure) -> ExitCode {
-    // A failure to write to stderr can't be reported anywhere.
-    drop(writeln!(std::io::stderr(), "peat-gateway: {}", failure.message));
-    failure.code.into()
 }
 
 /// Runs a client command.
@@ -319,26 +242,5 @@ mod tests {
             assert_eq!(certificate::hexadecimal(text).as_deref(), Ok("ab01"), "{text}");
         }
         assert!(certificate::hexadecimal("ab0x").is_err());
-    }
-
-    #[test]
-    fn every_failure_has_the_exit_code_of_its_kind() {
-        let problem = |status, code: &str| {
-            exit_of(&Error::Problem { status, code: code.into(), detail: String::new() })
-        };
-        assert_eq!(problem(404, "not_found"), Exit::NotFound);
-        assert_eq!(problem(409, "already_exists"), Exit::Refused);
-        assert_eq!(problem(401, "unauthenticated"), Exit::Forbidden);
-        assert_eq!(problem(429, "quota_exceeded"), Exit::Unavailable);
-        assert_eq!(problem(503, "unknown_outcome"), Exit::UnknownOutcome);
-        assert_eq!(problem(500, "internal"), Exit::Failed);
-        let unreachable = Error::Unreachable { urls: String::new(), reason: String::new() };
-        assert_eq!(exit_of(&unreachable), Exit::Unavailable);
-    }
-
-    #[test]
-    fn organization_is_required() {
-        assert_eq!(required_org(None).unwrap_err().exit, Exit::Usage);
-        assert_eq!(required_org(Some("acme")).unwrap(), "acme");
     }
 }

@@ -1,42 +1,20 @@
 //! Command output: human-readable tables, or JSON.
 
-use std::io::{self, Write as _};
+use std::io;
 
-use clap::ValueEnum;
 use peat_gateway_api_types::invisible_chars::replace_invisible;
+pub use peat_gateway_console::output::{Format, write};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
 
 use super::amount::{format_duration, format_timestamp};
 use super::words;
 
-/// Output format.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Format {
-    /// Human-readable, aligned columns.
-    #[default]
-    Table,
-    /// JSON as returned by the API.
-    Json,
-}
-
 /// A column: heading and JSON pointer into the row. For API responses, see the module `fields`.
 pub type Column = (&'static str, &'static str);
 
 /// Maximum cell width, which fits a hash. Longer text is truncated in tables, but never in JSON.
 const CELL_CHARACTERS_MAX: usize = 64;
-
-/// Writes to stdout. A broken pipe (`| head`) is silently ignored.
-///
-/// # Errors
-/// Stdout can't be written for another reason.
-pub fn write(text: &str) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
-    match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        result => result,
-    }
-}
 
 /// Returns whether the reader of stdout has closed the pipe. A long-running command must poll for this,
 /// because it gets no error until its next write.

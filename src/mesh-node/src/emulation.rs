@@ -1,7 +1,7 @@
 //! The options that make `mesh-node` emulate a released peer implementation.
 
 use clap::{Args, ValueEnum};
-use peat_gateway_cli::{Exit, Failure};
+use peat_gateway_console::{Exit, Failure};
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::node::History;
 use peat_gateway_mesh::node::profile::{PeatMesh, PeatProtocol, PeerProfile};

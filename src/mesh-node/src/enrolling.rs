@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
-use peat_gateway_cli::{Exit, Failure};
+use peat_gateway_console::{Exit, Failure};
 use peat_gateway_mesh::certificate::MeshCertificate;
 use zeroize::Zeroizing;
 

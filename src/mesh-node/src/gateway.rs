@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use peat_gateway_api_types::MeshGateway;
-use peat_gateway_cli::{Exit, Failure};
+use peat_gateway_console::{Exit, Failure};
 use peat_gateway_mesh::endpoint::PeerAddress;
 use tokio::net::lookup_host;
 

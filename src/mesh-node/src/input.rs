@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, Read as _};
 
-use peat_gateway_cli::{Exit, Failure, chain};
+use peat_gateway_console::{Exit, Failure, chain};
 use peat_gateway_mesh::json::{self, JSON_DEPTH_MAX};
 use peat_gateway_mesh::node::{Change, NodeHandle};
 use serde::Deserialize;

@@ -14,10 +14,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use peat_gateway_cli::output::{self, Format};
-use peat_gateway_cli::{Exit, Failure, chain};
 use peat_gateway_config::telemetry;
 use peat_gateway_config::{Environment, Log, Process};
+use peat_gateway_console::output::{self, Format};
+use peat_gateway_console::{Exit, Failure, chain};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::signals;
 use peat_gateway_mesh::endpoint::PeerAddress;

@@ -9,9 +9,9 @@ use peat_gateway_api_types::statements::{Purpose, attestation_statement, stateme
 use peat_gateway_api_types::{
     Decision, DeviceEnrollmentForm, EnrollBody, EnrolledView, MeshGateway,
 };
-use peat_gateway_cli::credential_files::{self, unusable};
-use peat_gateway_cli::{Exit, Failure, read_ca_bundle, required_org};
 use peat_gateway_client::{Client, Error, Request, requests};
+use peat_gateway_console::credential_files::{self, read_ca_bundle, unusable};
+use peat_gateway_console::{Exit, Failure, required_org};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::pem;
 use peat_gateway_identity::certificate::prove_possession;

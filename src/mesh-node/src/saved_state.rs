@@ -12,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use peat_gateway_api_types::MeshGateway;
-use peat_gateway_cli::{Exit, Failure};
+use peat_gateway_console::{Exit, Failure};
 use peat_gateway_host::private_file;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::identity::SigningKey;

@@ -6,7 +6,9 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use peat_gateway_client::Error;
 use peat_gateway_host::{pem, saved_text};
+use rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
 
 use super::{Exit, Failure};
@@ -51,4 +53,12 @@ pub fn certificates(path: &Path) -> Result<String, Failure> {
 /// Returns the failure for a file whose content can't be used.
 pub fn unusable(path: &Path, why: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::Usage, format!("could not use {}: {why}", path.display()))
+}
+
+/// Reads a CA bundle.
+pub fn read_ca_bundle(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let found = pem::read_file(file).map_err(|error| error.to_string()).and_then(|pem| {
+        pem::parse_certificates(&pem).map_err(|why| format!("{}: {why}", file.display()))
+    });
+    found.map_err(|why| Error::Usage(format!("could not use the CA bundle {why}")))
 }
