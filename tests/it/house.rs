@@ -165,6 +165,13 @@ fn api_types_limits_and_rejection_counts_are_independent_of_http() {
 }
 
 #[test]
+fn observer_sees_the_whole_service_only_at_its_entry_point() {
+    let mut found = naming("src/observer/src", &["Service", ".service"]);
+    found.retain(|path| !path.starts_with(root().join("src/observer/src/tests")));
+    assert_eq!(found, [root().join("src/observer/src/observer.rs")], "use `NodeState`");
+}
+
+#[test]
 fn no_test_reads_files_of_the_clone_that_compiled_it() {
     let compiled_in = concat!("env!(\"CARGO_MANIFEST", "_DIR\")");
     let found: Vec<_> = ["src", "cluster", "proto", "tests"]

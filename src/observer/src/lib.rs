@@ -23,6 +23,7 @@ mod journal;
 mod link;
 mod memory;
 mod metrics;
+mod node_state;
 mod observation;
 mod observer;
 mod organization;
@@ -48,6 +49,7 @@ use formation::Admission;
 use journal::leader::LeaderJournal;
 use journal::proposer::Proposer;
 use journal::retention;
+use node_state::NodeState;
 use organization::Organization;
 use peat_gateway_leader::LeaderWork;
 
@@ -74,6 +76,7 @@ const REREAD_DELAY: Duration = Duration::from_millis(500);
 /// blocking the others. Formations that exceed the open file limit are held back. Returns within two seconds
 /// after shutdown.
 pub async fn run(work: LeaderWork, observer: Observer) {
+    let observer = NodeState::from(observer);
     let journal = LeaderJournal { work: work.clone() };
     let retention = retention::run(journal, observer.metrics.clone(), work.handle.changes());
     tokio::select! {
@@ -83,7 +86,7 @@ pub async fn run(work: LeaderWork, observer: Observer) {
     }
 }
 
-async fn observe(work: &LeaderWork, observer: &Observer) {
+async fn observe(work: &LeaderWork, observer: &NodeState) {
     let mut changes = work.handle.changes();
     let mut organizations: BTreeMap<OrgId, Observed> = BTreeMap::new();
     let mut tasks = JoinSet::new();
@@ -134,7 +137,7 @@ fn reconcile(
     tasks: &mut JoinSet<()>,
     formations: Vec<Formation>,
     work: &LeaderWork,
-    observer: &Observer,
+    observer: &NodeState,
 ) {
     let mut wanted: BTreeMap<OrgId, Vec<Formation>> = BTreeMap::new();
     for formation in formations {

@@ -1,4 +1,6 @@
-//! The state shared by all formations that a gateway node observes.
+//! What a gateway node passes to the observer. No other module sees the whole [`Service`].
+
+use std::sync::Arc;
 
 use peat_gateway_control::Service;
 
@@ -6,6 +8,7 @@ use super::link::peer_errors::PeerErrors;
 use super::link::peers::Peers;
 use super::link::ports::Ports;
 use super::metrics::Metrics;
+use super::node_state::NodeState;
 
 /// A gateway node's observer state. Created once per process, so it survives leader changes. Cheap to clone.
 #[derive(Clone)]
@@ -22,4 +25,22 @@ pub struct Observer {
     pub troubles: PeerErrors,
     /// Handles enrollment over the mesh protocol, and provides the formations' listen addresses.
     pub service: Service,
+}
+
+impl From<Observer> for NodeState {
+    fn from(observer: Observer) -> Self {
+        let Observer { node_name, metrics, peers, ports, troubles, service } = observer;
+        Self {
+            node_name,
+            metrics,
+            peers,
+            ports,
+            peer_errors: troubles,
+            enrollment: Arc::new(service.enrollment.clone()),
+            formations: Arc::new(service.formations.clone()),
+            gateway_certificates: Arc::new(service.gateway_certificates.clone()),
+            port_range: service.port_range.clone(),
+            rejections: service.rejections.clone(),
+        }
+    }
 }

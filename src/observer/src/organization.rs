@@ -19,7 +19,7 @@ use super::journal::Journal;
 use super::journal::compaction;
 use super::journal::pipeline::{self, QUEUE_ITEMS_MAX};
 use super::journal::proposer::{Proposer, RestartRequired};
-use super::observer::Observer;
+use super::node_state::NodeState;
 
 /// Initial backoff before restarting the organization's tasks. Doubles while failures continue.
 const RESTART_DELAY_MIN: Duration = Duration::from_millis(200);
@@ -37,7 +37,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(1500);
 #[derive(Clone)]
 pub(super) struct Organization<J> {
     pub proposer: Proposer<J>,
-    pub observer: Observer,
+    pub observer: NodeState,
 }
 
 impl<J: Journal> Organization<J> {

@@ -12,7 +12,7 @@ use peat_gateway_host::open_files::FileBudget;
 use peat_gateway_state::record::Formation;
 
 use crate::gaps::Gaps;
-use crate::observer::Observer;
+use crate::node_state::NodeState;
 
 /// Descriptors that an endpoint uses besides its UDP sockets: a netlink socket that monitors the interfaces.
 const ENDPOINT_MONITOR_FILES: u64 = 1;
@@ -26,8 +26,8 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    pub(crate) fn new(observer: &Observer) -> Self {
-        let bind = observer.service.formations.mesh_addresses().bind;
+    pub(crate) fn new(observer: &NodeState) -> Self {
+        let bind = observer.formations.mesh_addresses().bind;
         Self {
             budget: FileBudget::current(),
             files_per_endpoint: files_per_endpoint(bind),

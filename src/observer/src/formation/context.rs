@@ -6,12 +6,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::journal::pipeline::Job;
 use crate::journal::proposer::Proposer;
-use crate::observer::Observer;
+use crate::node_state::NodeState;
 
 /// A formation's access to its organization's journal, and its shutdown signal.
 #[derive(Clone)]
 pub(crate) struct FormationContext<J> {
-    pub observer: Observer,
+    pub observer: NodeState,
     pub proposer: Proposer<J>,
     pub jobs: mpsc::Sender<Job>,
     pub compactions: mpsc::Sender<(AppId, DocumentKey)>,

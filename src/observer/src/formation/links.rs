@@ -15,8 +15,8 @@ use crate::journal::Journal;
 use crate::link::connection::{CloseReason, LinkHandle};
 use crate::link::monitor::{LinkAction, LinkActivity, LinkMonitor, PushCheck};
 use crate::link::peers::ConnectedPeer;
+use crate::node_state::NodeState;
 use crate::observation::Observation;
-use crate::observer::Observer;
 use crate::reply::{LinkId, SyncReply};
 
 /// How often a formation's lag behind its devices is logged and written to the state.
@@ -50,7 +50,7 @@ struct OpenLink {
 
 /// The open links of one formation. Dropping the value subtracts the links from the gauges.
 pub(crate) struct Links {
-    observer: Observer,
+    observer: NodeState,
     org: OrgId,
     app: AppId,
     open: HashMap<LinkId, OpenLink>,
@@ -68,7 +68,7 @@ pub(crate) struct Links {
 impl Links {
     /// Creates an empty set of links.
     pub(crate) fn new(
-        observer: Observer,
+        observer: NodeState,
         (org, app): (OrgId, AppId),
         announcement: watch::Receiver<Option<Frame>>,
         peers_changed: Arc<Notify>,

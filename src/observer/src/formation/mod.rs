@@ -88,7 +88,8 @@ pub(crate) async fn run<J: Journal>(
     let (arrivals, inbox) = mpsc::channel(ARRIVALS_MAX);
     let links_shutdown = context.shutdown.child_token();
     let enrollment = EnrollmentHandler {
-        service: context.observer.service.clone(),
+        enrollment: context.observer.enrollment.clone(),
+        rejections: context.observer.rejections.clone(),
         org: org.clone(),
         app: app.clone(),
         mesh_id: formation.mesh_id.clone(),
@@ -96,17 +97,18 @@ pub(crate) async fn run<J: Journal>(
     let certificate = OwnCertificate::new();
     let announcement = certificate.announcement();
     let certifying = certificate.clone().maintain(
-        context.observer.service.clone(),
+        context.observer.gateway_certificates.clone(),
         (org.clone(), app.clone()),
         PublicKey(*endpoint.id().as_bytes()),
         context.proposer.journal.actor(),
     );
     let certifying_shutdown = links_shutdown.clone();
     tokio::spawn(async move { certifying_shutdown.run_until_cancelled(certifying).await });
-    let peer_errors = context.observer.troubles.of(&org, &app, metrics.gaps.of(&org, &app));
+    let peer_errors = context.observer.peer_errors.of(&org, &app, metrics.gaps.of(&org, &app));
     let access = Access::new(
         context.proposer.journal.clone(),
-        context.observer.service.clone(),
+        context.observer.enrollment.clone(),
+        context.observer.rejections.clone(),
         peer_errors.clone(),
         (org.clone(), app.clone()),
         endpoint.id(),
@@ -123,7 +125,7 @@ pub(crate) async fn run<J: Journal>(
         peer_errors: peer_errors.clone(),
         certificate: certificate.clone(),
         access: access.clone(),
-        outbound: context.observer.service.formations.static_peer_guard(&org),
+        outbound: context.observer.formations.static_peer_guard(&org),
         shutdown: links_shutdown.clone(),
     };
     let dialing = tokio::spawn(dialing::run(dial_context, targets, Arc::new(enrollment)));

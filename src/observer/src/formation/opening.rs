@@ -16,6 +16,7 @@ use zeroize::Zeroizing;
 
 use super::context::FormationContext;
 use crate::journal::Journal;
+use crate::node_state::NodeState;
 
 /// Initial backoff before retrying a formation that failed to open. Doubles with each attempt.
 const OPEN_DELAY_MIN: Duration = Duration::from_millis(200);
@@ -69,14 +70,15 @@ async fn open<J: Journal>(
         (key.map_err(|error| error.to_string())?, genesis.shared_key())
     };
     if formation.uses_shared_port() {
-        let (shared, service) = (context.observer.ports.shared(), &context.observer.service);
-        return Ok((shared.join(service, &formation.mesh_id).await?, key, secret));
+        let NodeState { ports, formations, rejections, .. } = &context.observer;
+        let endpoint = ports.shared().join(formations, rejections, &formation.mesh_id).await?;
+        return Ok((endpoint, key, secret));
     }
     let identity = identity::endpoint_secret(secret.as_slice(), &context.observer.node_name);
     let endpoint = bind(context, formation, &identity).await.map_err(|error| chain(&error))?;
     if let Some(address) = endpoint.local_addrs().first() {
         context.observer.ports.note(org, app, address.port());
-        context.observer.service.formations.bound_ports().record(formation, address.port()).await;
+        context.observer.formations.bound_ports().record(formation, address.port()).await;
     }
     Ok((endpoint, key, secret))
 }
@@ -88,9 +90,9 @@ async fn bind<J: Journal>(
     formation: &Formation,
     identity: &SecretKey,
 ) -> Result<MeshEndpoint, BindError> {
-    let bind = context.observer.service.formations.mesh_addresses().bind;
+    let bind = context.observer.formations.mesh_addresses().bind;
     let at = |port| MeshEndpoint::bind(identity.clone(), SocketAddr::new(bind.ip(), port));
-    let formations = &context.observer.service.formations;
+    let formations = &context.observer.formations;
     let mut fixed = formations.mesh_addresses().port(formation.mesh_slot);
     if let Some(own) = fixed.filter(|_| formations.bound_ports().has_fallback()) {
         // Devices are configured with the port that a formation first got, so it never moves again.
@@ -124,11 +126,11 @@ async fn bind<J: Journal>(
             }
         }
     }
-    if context.observer.service.port_range.gap(formation).is_some() {
+    if context.observer.port_range.gap(formation).is_some() {
         // The configured port belongs to the first slot, even while that formation isn't running.
         return at(0).await;
     }
-    let planned = context.observer.service.port_range.planned(formation).await;
+    let planned = context.observer.port_range.planned(formation).await;
     match at(planned.unwrap_or_else(|| bind.port())).await {
         // Until the cluster version assigns each formation a port, the planned one may be in use.
         Err(error) if bind.port() != 0 => {

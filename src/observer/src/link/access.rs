@@ -9,7 +9,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use peat_gateway_control::{Caller, Kind, Service};
+use peat_gateway_control::enrollment::Enrollment;
+use peat_gateway_control::rejections::RejectionLog;
+use peat_gateway_control::{Caller, Kind};
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::identity::EndpointId;
 use peat_gateway_mesh::link::{Link, LinkEvent};
@@ -29,7 +31,8 @@ type CheckFn = dyn Fn(PublicKey, bool) -> Result<AdmissionStatus, ReadError> + S
 pub(crate) struct Access {
     check: Arc<CheckFn>,
     peer_errors: FormationPeerErrors,
-    service: Service,
+    enrollment: Arc<Enrollment>,
+    rejections: RejectionLog,
     formation_id: (OrgId, AppId),
 }
 
@@ -37,7 +40,8 @@ impl Access {
     /// Creates a checker that reads the committed state; `own` is the gateway's key in the mesh.
     pub(crate) fn new<J: Journal>(
         journal: J,
-        service: Service,
+        enrollment: Arc<Enrollment>,
+        rejections: RejectionLog,
         peer_errors: FormationPeerErrors,
         formation_id: (OrgId, AppId),
         own: EndpointId,
@@ -47,7 +51,7 @@ impl Access {
         let check = Arc::new(move |key, is_connected| {
             journal.admission_status(&org, &app, &own, &key, is_connected)
         });
-        Self { check, peer_errors, service, formation_id }
+        Self { check, peer_errors, enrollment, rejections, formation_id }
     }
 
     /// Returns whether a device may connect, and reports a rejection. Denies access if the state can't be read.
@@ -82,13 +86,13 @@ impl Access {
 
     /// Returns whether the formation adopts certificates.
     pub(crate) async fn adopts(&self) -> bool {
-        self.service.enrollment.adopts(&self.formation_id.0, &self.formation_id.1).await
+        self.enrollment.adopts(&self.formation_id.0, &self.formation_id.1).await
     }
 
     /// Returns the certificate that a device has published in the journaled documents.
     pub(crate) async fn stored_publication(&self, peer: EndpointId) -> Option<MeshCertificate> {
         let ((org, app), key) = (&self.formation_id, PublicKey(*peer.as_bytes()));
-        self.service.enrollment.stored_publication((org, app), key).await.ok().flatten()
+        self.enrollment.stored_publication((org, app), key).await.ok().flatten()
     }
 
     /// Adopts a connected device's certificate, and reports a failure. Returns `false` if a retry may succeed.
@@ -99,8 +103,7 @@ impl Access {
     ) -> bool {
         let ((org, app), source) = (&self.formation_id, source(address));
         let request_id = ulid::Ulid::generate().to_string();
-        let adopted =
-            self.service.enrollment.adopt((org, app), certificate, (&source, &request_id));
+        let adopted = self.enrollment.adopt((org, app), certificate, (&source, &request_id));
         let Err(error) = adopted.await else { return true };
         let node = &certificate.claims().node_id;
         // A rejected device reconnects several times a second. The audit log counts its attempts.
@@ -109,7 +112,7 @@ impl Access {
             return false;
         }
         let (target, code) = (format!("mesh link {org}/{app}"), error.code.to_string());
-        self.service.rejections.counts().count(&source, &Caller::Anonymous, target, code);
+        self.rejections.counts().count(&source, &Caller::Anonymous, target, code);
         true
     }
 
@@ -168,11 +171,6 @@ impl Access {
             self.peer_errors.record_excluded(peer, detail, advice);
         }
         let target = format!("mesh link {org}/{app}");
-        self.service.rejections.counts().count(
-            &source,
-            &Caller::Anonymous,
-            target,
-            code.to_owned(),
-        );
+        self.rejections.counts().count(&source, &Caller::Anonymous, target, code.to_owned());
     }
 }

@@ -2,16 +2,18 @@
 //!
 //! ```text
 //!   device ── peat/enroll/1 ──► endpoint of the formation ──► EnrollmentHandler ──┐
-//!   device ── POST …/enroll ──► api ──────────────────────────────────────────────┴─► Service::enroll decides
+//!   device ── POST …/enroll ──► api ──────────────────────────────────────────────┴─► Enrollment::enroll decides
 //! ```
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use peat_gateway_control::enrollment::{Admission, Applicant, proof, tier_from_wire};
-use peat_gateway_control::{Caller, Error, Kind, Service};
+use peat_gateway_control::enrollment::{Admission, Applicant, Enrollment, proof, tier_from_wire};
+use peat_gateway_control::rejections::RejectionLog;
+use peat_gateway_control::{Caller, Error, Kind};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::certificate::MeshCertificate;
@@ -24,7 +26,8 @@ use zeroize::Zeroizing;
 
 /// Handles enrollment requests for one formation.
 pub(crate) struct EnrollmentHandler {
-    pub(crate) service: Service,
+    pub(crate) enrollment: Arc<Enrollment>,
+    pub(crate) rejections: RejectionLog,
     pub(crate) org: OrgId,
     pub(crate) app: AppId,
     pub(crate) mesh_id: String,
@@ -53,7 +56,7 @@ impl Enroll for EnrollmentHandler {
 
     fn refused(&self, why: &EnrollmentError, from: Option<SocketAddr>) {
         let source = source(from);
-        self.service.enrollment.count_rejection(&source, self.org.as_str());
+        self.enrollment.count_rejection(&source, self.org.as_str());
         self.audit(&source, rejection_code(why));
     }
 }
@@ -75,7 +78,7 @@ impl EnrollmentHandler {
     async fn decide(&self, request: &EnrollmentRequest, source: &str) -> Result<Decision, Error> {
         let application = request.application();
         self.check(application)
-            .inspect_err(|_| self.service.enrollment.count_rejection(source, self.org.as_str()))?;
+            .inspect_err(|_| self.enrollment.count_rejection(source, self.org.as_str()))?;
         // A token that isn't UTF-8 is rejected like an unknown token.
         let token = String::from_utf8_lossy(&application.token).into_owned();
         let applicant = Applicant {
@@ -89,7 +92,7 @@ impl EnrollmentHandler {
             source: source.to_owned(),
             request_id: ulid::Ulid::generate().to_string(),
         };
-        match self.service.enrollment.enroll(applicant).await?.value {
+        match self.enrollment.enroll(applicant).await?.value {
             Admission::Enrolled(enrolled) => {
                 let certificate = MeshCertificate::decode(&enrolled.certificate.encoded)
                     .map_err(Error::internal)?;
@@ -141,6 +144,6 @@ impl EnrollmentHandler {
     /// Counts a rejection for the audit log.
     fn audit(&self, source: &str, code: &str) {
         let target = format!("peat/enroll/1 {}/{}", self.org, self.app);
-        self.service.rejections.counts().count(source, &Caller::Anonymous, target, code.to_owned());
+        self.rejections.counts().count(source, &Caller::Anonymous, target, code.to_owned());
     }
 }

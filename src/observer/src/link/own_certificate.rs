@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use peat_gateway_control::Service;
+use peat_gateway_control::enrollment::GatewayCertificates;
 use peat_gateway_mesh::announcement;
 use peat_gateway_mesh::certificate::MeshCertificate;
 use peat_gateway_mesh::frame::Frame;
@@ -51,20 +51,20 @@ impl OwnCertificate {
     /// Looks up the certificate for `key`, and issues one when a device requires it. Runs until dropped.
     pub(crate) async fn maintain(
         self,
-        service: Service,
+        certificates: Arc<GatewayCertificates>,
         (org, app): (OrgId, AppId),
         key: PublicKey,
         actor: Actor,
     ) {
         let (org, app) = (org.as_str(), app.as_str());
-        match service.gateway_certificates.get(org, app, key).await {
+        match certificates.get(org, app, key).await {
             Ok(Some(certificate)) => self.announce(&certificate),
             Ok(None) => {}
             Err(error) => tracing::debug!(%error, "failed to look up the gateway's certificate"),
         }
         loop {
             self.issuance_requested.notified().await;
-            match service.gateway_certificates.get_or_issue(org, app, key, actor.clone()).await {
+            match certificates.get_or_issue(org, app, key, actor.clone()).await {
                 Ok(certificate) => {
                     self.announce(&certificate);
                     sleep(PROPAGATION_TIME).await;

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use peat_gateway_control::{Caller, Service};
+use peat_gateway_control::Caller;
+use peat_gateway_control::formations::Formations;
+use peat_gateway_control::rejections::RejectionLog;
 use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::endpoint::MeshEndpoint;
@@ -42,13 +44,14 @@ impl SharedPort {
     /// This node has no shared port, the port is in use, or its key can't be decrypted.
     pub(crate) async fn join(
         &self,
-        service: &Service,
+        formations: &Arc<Formations>,
+        rejections: &RejectionLog,
         mesh_id: &str,
     ) -> Result<MeshEndpoint, String> {
-        let address = service.formations.shared_port().map(|shared| shared.bind).ok_or(
+        let address = formations.shared_port().map(|shared| shared.bind).ok_or(
             "the formation uses the shared port, but the leader has none; set PEAT_MESH_SHARED_PORT on every node",
         )?;
-        let identity = service.formations.shared_port_identity().await;
+        let identity = formations.shared_port_identity().await;
         let identity = identity.map_err(|error| chain(&error))?;
         let started = Instant::now();
         loop {
@@ -57,7 +60,10 @@ impl SharedPort {
             if let Some(joined) = current.upgrade().and_then(|shared| shared.join(mesh_id)) {
                 return Ok(joined);
             }
-            let directory = Arc::new(StateDirectory { service: service.clone() });
+            let directory = Arc::new(StateDirectory {
+                formations: formations.clone(),
+                rejections: rejections.clone(),
+            });
             match SharedEndpoint::bind(identity.clone(), address, directory).await {
                 Ok(shared) => {
                     *current = Arc::downgrade(&shared);
@@ -73,7 +79,8 @@ impl SharedPort {
 
 /// Attributes devices by the committed state.
 struct StateDirectory {
-    service: Service,
+    formations: Arc<Formations>,
+    rejections: RejectionLog,
 }
 
 impl fmt::Debug for StateDirectory {
@@ -86,7 +93,7 @@ impl StateDirectory {
     /// Counts a rejection for the audit log.
     fn audit(&self, from: Option<SocketAddr>, code: &str) {
         let (target, code) = (AUDIT_TARGET.to_owned(), code.to_owned());
-        self.service.rejections.counts().count(&source(from), &Caller::Anonymous, target, code);
+        self.rejections.counts().count(&source(from), &Caller::Anonymous, target, code);
     }
 }
 
@@ -97,7 +104,7 @@ impl Directory for StateDirectory {
         from: Option<SocketAddr>,
     ) -> BoxFuture<'_, Option<Vec<String>>> {
         async move {
-            let found = self.service.formations.shared_meshes_of(PublicKey(*peer.as_bytes())).await;
+            let found = self.formations.shared_meshes_of(PublicKey(*peer.as_bytes())).await;
             let meshes = found
                 .inspect_err(|error| {
                     tracing::error!(%peer, %error, "failed to look up the device's formation");
@@ -125,7 +132,7 @@ impl Enroll for StateDirectory {
     ) -> BoxFuture<'_, EnrollmentResponse> {
         async move {
             let application = request.application();
-            let decision = match self.service.formations.is_on_shared_port(&application.mesh_id).await
+            let decision = match self.formations.is_on_shared_port(&application.mesh_id).await
             {
                 Ok(false) => {
                     self.audit(from, "mesh_id_mismatch");

@@ -69,7 +69,8 @@ impl Gateway {
         };
         let formation = service.formations.create(&call(), "acme", new).await.unwrap().value;
         let handler = EnrollmentHandler {
-            service: service.clone(),
+            enrollment: Arc::new(service.enrollment.clone()),
+            rejections: service.rejections.clone(),
             org: formation.org_id,
             app: formation.app_id,
             mesh_id: formation.mesh_id,

@@ -33,6 +33,7 @@ use crate::link::peer_errors::PeerErrors;
 use crate::link::peers::Peers;
 use crate::link::ports::Ports;
 use crate::metrics::Metrics;
+use crate::node_state::NodeState;
 use crate::organization::Organization;
 
 /// How long anything may take on a busy machine.
@@ -59,16 +60,16 @@ fn service(bind: SocketAddr) -> Service {
 }
 
 /// Returns the state that a gateway node's formations share.
-pub(super) fn node_state(bind: SocketAddr) -> crate::Observer {
+pub(super) fn node_state(bind: SocketAddr) -> NodeState {
     let metrics = Metrics::register(&Registry::new()).expect("the registry is empty");
-    crate::Observer {
+    NodeState::from(crate::Observer {
         node_name: "gateway".into(),
         peers: Peers::default(),
         ports: Ports::default(),
         troubles: PeerErrors::new(Notices::default(), metrics.nodes_refused.clone()),
         service: service(bind),
         metrics,
-    }
+    })
 }
 
 pub(super) fn org() -> OrgId {

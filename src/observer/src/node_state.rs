@@ -1,0 +1,28 @@
+//! The state shared by all formations that a gateway node observes.
+
+use std::sync::Arc;
+
+use peat_gateway_control::enrollment::{Enrollment, GatewayCertificates};
+use peat_gateway_control::formations::Formations;
+use peat_gateway_control::port_range::PortRange;
+use peat_gateway_control::rejections::RejectionLog;
+
+use super::link::peer_errors::PeerErrors;
+use super::link::peers::Peers;
+use super::link::ports::Ports;
+use super::metrics::Metrics;
+
+/// An [`Observer`](crate::Observer) with only the use cases that observing needs. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct NodeState {
+    pub node_name: String,
+    pub metrics: Metrics,
+    pub peers: Peers,
+    pub ports: Ports,
+    pub peer_errors: PeerErrors,
+    pub enrollment: Arc<Enrollment>,
+    pub formations: Arc<Formations>,
+    pub gateway_certificates: Arc<GatewayCertificates>,
+    pub port_range: PortRange,
+    pub rejections: RejectionLog,
+}
