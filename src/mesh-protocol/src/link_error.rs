@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use iroh::EndpointId;
+use iroh::endpoint::{ConnectError, ConnectingError, ConnectionError, TransportErrorCode};
 use tokio::task::JoinError;
 
 use crate::handshake::HandshakeError;
@@ -17,6 +18,8 @@ pub const CLOSE_CERTIFICATE_REQUIRED: u32 = 2;
 pub const CLOSE_NOT_A_MEMBER: u32 = 3;
 /// Overall timeout for authenticating an incoming peer.
 pub const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// The TLS alert `unknown_ca` (RFC 8446, section 6), with which iroh rejects a key other than the dialed one.
+const ALERT_UNKNOWN_CA: u8 = 48;
 
 /// A link could not be established. Nothing but the handshake was exchanged. Retry later.
 #[derive(Debug, thiserror::Error)]
@@ -68,6 +71,17 @@ pub enum LinkError {
 }
 
 impl LinkError {
+    /// Whether a peer responded with a different endpoint ID than the one dialed.
+    pub fn is_identity_mismatch(&self) -> bool {
+        let Self::Connection(error) = self else { return false };
+        let Some(ConnectError::Connecting { source, .. }) = error.downcast_ref() else {
+            return false;
+        };
+        let ConnectingError::ConnectionError { source, .. } = source else { return false };
+        let mismatch = TransportErrorCode::crypto(ALERT_UNKNOWN_CA);
+        matches!(source, ConnectionError::TransportError(error) if error.code == mismatch)
+    }
+
     /// Whether an immediate retry may succeed.
     pub(crate) fn is_worth_retrying(&self) -> bool {
         match self {

@@ -364,3 +364,18 @@ async fn large_frame_that_is_read_late_does_not_close_the_connection() {
     }
     writing.join_next().await.unwrap().unwrap().unwrap();
 }
+
+#[tokio::test]
+async fn wrong_endpoint_id_is_distinguished_from_other_connection_errors() {
+    let (gateway, own_address) = endpoint("gateway").await;
+    let (node, address) = endpoint("node").await;
+    let acme = key("acme", 1);
+    let mut acceptor = node.acceptor(acme.clone());
+    tokio::spawn(async move { while acceptor.accept().await.is_some() {} });
+    let wrong_id = PeerAddress { id: endpoint_secret(&[8; 32], "node").public(), ..address };
+    for (peer, is_mismatch) in [(wrong_id, true), (own_address, false)] {
+        let error = gateway.connect(&peer, &acme, Dialect::Versioned).await.unwrap_err();
+        assert!(matches!(error, LinkError::Connection(_)), "{error:?}");
+        assert_eq!(error.is_identity_mismatch(), is_mismatch, "{error:?}");
+    }
+}

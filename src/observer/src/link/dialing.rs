@@ -10,7 +10,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBuilder};
-use peat_gateway_host::causes::chain;
 use peat_gateway_mesh::admission::Enroll;
 use peat_gateway_mesh::dialect::Dialect;
 use peat_gateway_mesh::endpoint::{
@@ -292,7 +291,8 @@ async fn dial_with_backoff(
                 {
                     context.certificate.request_issuance();
                 }
-                if target.is_named && has_other_identity(&error) {
+                // A named peer's ID is derived from the secret, so this is how a wrong secret fails.
+                if target.is_named && error.is_identity_mismatch() {
                     context.peer_errors.handshake_failed(id, &error);
                 }
                 context.peer_errors.note(id, &error);
@@ -313,12 +313,6 @@ async fn connect(
         Some(dialect) => context.endpoint.connect(&peer, &context.key, dialect).await,
         None => context.endpoint.connect_guessing(&peer, &context.key, target.is_named).await,
     }
-}
-
-/// Whether a device responded with a different endpoint ID than the one dialed. IDs are derived from the
-/// secret, so this is how a named peer with the wrong secret fails. QUIC reports it only as text.
-fn has_other_identity(error: &LinkError) -> bool {
-    matches!(error, LinkError::Connection(_)) && chain(error).contains("invalid peer certificate")
 }
 
 /// Whether the error suggests that the device uses another protocol dialect.
