@@ -7,6 +7,7 @@ use axum::{Extension, Json};
 use peat_gateway_api_types::{HealthStatus, HealthView};
 use peat_gateway_control::access::{Operation, Resource, SignedIn, TokenStanding};
 use peat_gateway_control::{Caller, Error, Kind};
+use peat_gateway_host::problems::ProblemKind;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -40,10 +41,9 @@ async fn livez(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
 async fn readyz(State(api): State<Api>) -> Result<Json<HealthView>, Failure> {
     match api.ready() {
         Ok(()) => {
-            let mut health = health_view(Ok(()), api.service.status.health().alarms);
             // A key problem leaves the node ready: reads, and writes that need no key, still work.
-            health.problems = api.service.keys.problems();
-            Ok(Json(health))
+            let is_shown = |kind| matches!(kind, ProblemKind::ALARM | ProblemKind::KEY_PROVIDER);
+            Ok(Json(health_view(Ok(()), api.problems.current(is_shown))))
         }
         Err(reason) => Err(Failure(Error::new(Kind::Unavailable, "not_ready", reason))),
     }
@@ -58,12 +58,10 @@ impl Api {
         self.service.status.check_readiness().map_err(|error| error.to_string())
     }
 
-    /// Returns the node's health, as far as it is known without a read.
+    /// Returns the node's health, without contacting other nodes.
     pub(super) fn health(&self) -> HealthView {
-        let mut health = health_view(self.ready(), self.service.status.health().alarms);
+        let mut health = health_view(self.ready(), self.problems.current(|_| true));
         health.completeness = self.service.completeness.worst_status();
-        health.problems = self.notices.all();
-        health.problems.extend(self.service.keys.problems());
         if !health.problems.is_empty() {
             health.status = HealthStatus::Degraded;
         }
@@ -93,12 +91,7 @@ impl Api {
 /// Returns the node's health. The status is always 200, as scripts for earlier gateways expect.
 #[utoipa::path(get, path = "/health", tag = "health", responses((status = 200, body = HealthView)))]
 async fn health(State(api): State<Api>) -> Json<HealthView> {
-    let mut health = api.health();
-    if let Some(notice) = api.service.authenticator.admin_token_notice().await {
-        health.problems.push(notice);
-        health.status = HealthStatus::Degraded;
-    }
-    Json(health)
+    Json(api.health())
 }
 
 /// Returns this node's metrics in the Prometheus text format. Series with an organization label are

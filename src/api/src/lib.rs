@@ -88,6 +88,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Bytes;
 use axum::middleware::from_fn_with_state;
+use peat_gateway_host::problems::ProblemRegistry;
 use prometheus::Registry;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -97,7 +98,6 @@ pub use auth::Access;
 pub use page::Ui;
 use peat_gateway_control::Service;
 pub use peat_gateway_control::access::Tokens;
-use peat_gateway_control::notices::Notices;
 pub use proxies::TrustedProxies;
 pub use tls::{CertificateError, ServerCertificate};
 
@@ -117,8 +117,8 @@ pub struct ApiSettings {
     /// Canceled when a graceful shutdown starts: `/readyz` returns 503 and clients are told to close their
     /// connections, while requests continue to be served.
     pub draining: CancellationToken,
-    /// Additional problems that `/health` reports.
-    pub notices: Notices,
+    /// The problems that `/health` reports. The server adds those of its service.
+    pub notices: ProblemRegistry,
     /// The UI served at `/_/`.
     pub ui: Ui,
     /// This node's server certificate. Without one, the node serves plain HTTP.
@@ -142,7 +142,7 @@ struct Shared {
     ui: Ui,
     /// Canceled when a graceful shutdown starts. Requests continue to be served.
     draining: CancellationToken,
-    notices: Notices,
+    problems: ProblemRegistry,
     /// Canceled to stop accepting connections and to close live streams.
     shutdown: CancellationToken,
     openapi: Bytes,
@@ -188,6 +188,7 @@ impl Server {
     /// Registers the API's metrics. Requests are served once [`Server::serve`] runs.
     pub fn new(service: Service, settings: ApiSettings, shutdown: CancellationToken) -> Self {
         let (routes, document) = routes().split_for_parts();
+        service.register_problems(&settings.notices);
         let shared = Shared {
             service,
             access: settings.access,
@@ -196,7 +197,7 @@ impl Server {
             metrics: Metrics::register(&settings.registry),
             ui: settings.ui,
             draining: settings.draining,
-            notices: settings.notices,
+            problems: settings.notices,
             shutdown,
             openapi: openapi::render(&document).into(),
         };

@@ -10,7 +10,7 @@ use std::time::Duration;
 use axum::http::HeaderName;
 use futures_util::future::join_all;
 use peat_gateway_config::Network;
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 
 /// Interval between DNS lookups.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
@@ -48,7 +48,7 @@ impl TrustedProxies {
     /// Trusts the addresses of `names` in addition to the fixed networks, for as long as the future is polled.
     ///
     /// If a name fails to resolve, its addresses are dropped, because they may be reassigned to other programs.
-    pub async fn follow(self, names: Vec<String>, notices: Notices) {
+    pub async fn follow(self, names: Vec<String>, problems: ProblemRegistry) {
         if names.is_empty() {
             return;
         }
@@ -62,7 +62,7 @@ impl TrustedProxies {
                 }
             }
             *self.0.write().unwrap_or_else(PoisonError::into_inner) = networks.into();
-            notices.set("trusted_proxy_names", problem);
+            problems.report(ProblemKind::TRUSTED_PROXY_NAMES, problem);
             tokio::time::sleep(LOOKUP_INTERVAL).await;
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 pub use peat_gateway_api_types::REWRAP_ROWS_PER_SECOND_DEFAULT;
 use peat_gateway_cluster::NodeStatus;
+use peat_gateway_host::problems::Problem;
 use peat_gateway_keys::check::{KEY_CHECK_TEXT, key_check_binding};
 use peat_gateway_keys::ring::sealed_with;
 use peat_gateway_keys::{KeyError, Keyring};
@@ -49,6 +50,10 @@ impl Keys {
     /// Returns the known problems of this node's key providers, one sentence each, without contacting them.
     pub fn problems(&self) -> Vec<String> {
         self.keyring.problems()
+    }
+
+    pub(crate) fn outages(&self) -> Vec<Problem> {
+        self.keyring.outages()
     }
 
     /// Returns the active key, the nodes that have it, and the progress of any re-wrap.

@@ -3,7 +3,9 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use peat_gateway_cluster::Handle;
+use futures_util::FutureExt;
+use peat_gateway_cluster::{Alarm, Handle};
+use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry};
 use peat_gateway_keys::Keyring;
 
 use crate::access::api_tokens::ApiTokens;
@@ -172,6 +174,23 @@ impl Service {
     /// Creates the service on top of any implementation of the cluster interface.
     pub fn over(cluster: Arc<dyn Cluster>, keyring: Keyring, settings: Settings) -> Self {
         Self(Arc::new(Resources::new(cluster, keyring, settings)))
+    }
+
+    /// Adds the node's alarms, key provider outages and uses of the admin token to `problems`.
+    pub fn register_problems(&self, problems: &ProblemRegistry) {
+        let status = self.status.clone();
+        problems.set_source(ProblemKind::ALARM, move || {
+            let problem =
+                |Alarm { code, detail }| Problem::new(ProblemKind::ALARM, detail).about(code);
+            status.health().alarms.into_iter().map(problem).collect()
+        });
+        let keys = self.keys.clone();
+        problems.set_source(ProblemKind::KEY_PROVIDER, move || keys.outages());
+        let authenticator = self.authenticator.clone();
+        problems.set_source(ProblemKind::ADMIN_TOKEN_USED, move || {
+            // The check reads only the local state, which never waits.
+            Vec::from_iter(authenticator.admin_token_problem().now_or_never().flatten())
+        });
     }
 }
 

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use peat_gateway_cluster::{Handle, InitialMembers, Leadership};
 use peat_gateway_config as config;
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use prometheus::{IntGaugeVec, Registry};
 use tokio::sync::watch;
@@ -78,16 +78,16 @@ impl StatefulSet {
     pub(crate) async fn follow(
         self: Arc<Self>,
         node: Handle,
-        notices: Notices,
+        problems: ProblemRegistry,
         registry: Registry,
     ) {
         let failing = register(&registry, catalog::KUBERNETES_FAILING.int_gauge_vec());
-        let reconciler = Reconciler { node: &node, notices, failing };
+        let reconciler = Reconciler { node: &node, problems, failing };
         let waiting = register(&registry, catalog::ROLLOUT_WAITING.int_gauge());
         let guard_rollouts = || async {
             let reason = Box::pin(self.reconcile_rollout(&node)).await?;
             waiting.set(reason.is_some().into());
-            if reconciler.notices.set("rollout", reason.clone())
+            if reconciler.problems.report(ProblemKind::ROLLOUT, reason.clone())
                 && let Some(reason) = reason
             {
                 tracing::warn!("{reason}");
@@ -96,10 +96,13 @@ impl StatefulSet {
         };
         // The tasks run concurrently, so that a slow membership change never delays the label.
         tokio::join!(
-            reconciler.repeat("kubernetes_founding", INTERVAL, || self.reconcile_bootstrap(&node)),
-            reconciler.repeat("kubernetes_members", INTERVAL, || self.reconcile_members(&node)),
-            reconciler.repeat("kubernetes_label", INTERVAL, || self.reconcile_label(&node)),
-            reconciler.repeat("kubernetes_rollout", rollout::INTERVAL, guard_rollouts),
+            reconciler.repeat(ProblemKind::KUBERNETES_BOOTSTRAP, INTERVAL, || self
+                .reconcile_bootstrap(&node)),
+            reconciler.repeat(ProblemKind::KUBERNETES_MEMBERS, INTERVAL, || self
+                .reconcile_members(&node)),
+            reconciler
+                .repeat(ProblemKind::KUBERNETES_LABEL, INTERVAL, || self.reconcile_label(&node)),
+            reconciler.repeat(ProblemKind::KUBERNETES_ROLLOUT, rollout::INTERVAL, guard_rollouts),
         );
     }
 }
@@ -107,23 +110,23 @@ impl StatefulSet {
 /// Runs reconciliation tasks in a loop, and reports their failures in `/health`, the log and the metrics.
 struct Reconciler<'n> {
     node: &'n Handle,
-    notices: Notices,
+    problems: ProblemRegistry,
     failing: IntGaugeVec,
 }
 
 impl Reconciler<'_> {
-    async fn repeat<F>(&self, duty: &'static str, interval: Duration, once: impl Fn() -> F)
+    async fn repeat<F>(&self, duty: ProblemKind, interval: Duration, once: impl Fn() -> F)
     where
         F: Future<Output = Result<(), String>>,
     {
         let mut leadership = self.node.leadership();
         loop {
             let problem = once().await.err();
-            self.failing.with_label_values(&[duty]).set(problem.is_some().into());
-            if self.notices.set(duty, problem.clone())
+            self.failing.with_label_values(&[duty.name]).set(problem.is_some().into());
+            if self.problems.report(duty, problem.clone())
                 && let Some(problem) = problem
             {
-                tracing::warn!(duty, "{problem}");
+                tracing::warn!(duty = duty.name, "{problem}");
             }
             tokio::select! {
                 Ok(()) = leadership.changed() => {}

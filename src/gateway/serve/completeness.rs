@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_control::Service;
 use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{Definition, catalog, register};
 use prometheus::{IntGaugeVec, Registry};
 
@@ -16,8 +16,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// formation makes it unknown briefly.
 const UNKNOWN_GRACE: Duration = Duration::from_secs(10);
 
-/// Keeps the service's cache, the metrics and the notice up to date for as long as it is polled.
-pub(super) async fn watch(service: Service, registry: Registry, notices: Notices) {
+/// Keeps the service's cache, the metrics and the problem up to date for as long as it is polled.
+pub(super) async fn watch(service: Service, registry: Registry, problems: ProblemRegistry) {
     let mut totals = Series::register(&registry, &catalog::MESH_COMPLETENESS);
     let mut statuses = Series::register(&registry, &catalog::FORMATION_COMPLETENESS);
     let mut gaps = Series::register(&registry, &catalog::FORMATION_GAPS);
@@ -40,9 +40,18 @@ pub(super) async fn watch(service: Service, registry: Registry, notices: Notices
                 if count(&all, CompletenessStatus::Unknown) == 0 {
                     last_known = Instant::now();
                 }
-                notices.set("open_files", exceeded_limit(&all, GapReason::OpenFileLimit));
-                notices.set("mesh_ports", exceeded_limit(&all, GapReason::PortNotExposed));
-                notices.set("completeness", problem(&all, last_known.elapsed() >= UNKNOWN_GRACE));
+                problems.report(
+                    ProblemKind::OPEN_FILES,
+                    exceeded_limit(&all, GapReason::OpenFileLimit),
+                );
+                problems.report(
+                    ProblemKind::MESH_PORTS,
+                    exceeded_limit(&all, GapReason::PortNotExposed),
+                );
+                problems.report(
+                    ProblemKind::COMPLETENESS,
+                    problem(&all, last_known.elapsed() >= UNKNOWN_GRACE),
+                );
             }
             Err(error) => tracing::debug!(%error, "failed to read active formations; retrying"),
         }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_control::notices::Notices;
 use peat_gateway_control::providers::{ProviderCrls, Providers};
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use prometheus::Registry;
 
@@ -12,7 +12,7 @@ use prometheus::Registry;
 type Values = [u64; 3];
 
 /// Runs for as long as it is polled.
-pub(super) async fn watch(providers: Providers, registry: Registry, notices: Notices) {
+pub(super) async fn watch(providers: Providers, registry: Registry, problems: ProblemRegistry) {
     let gauges = [catalog::CRL_OK, catalog::CRL_NEXT_UPDATE, catalog::CRL_ENTRIES]
         .map(|metric| register(&registry, metric.int_gauge_vec()));
     let disk = register(&registry, catalog::CRL_DISK.int_gauge_vec());
@@ -33,7 +33,7 @@ pub(super) async fn watch(providers: Providers, registry: Registry, notices: Not
             "{failing} of this node's certificate revocation lists are missing or out of date, so smart cards may \
              be rejected; the metric peat_crl_ok names the providers, and `idp check` shows the causes"
         );
-        notices.set("crls", (failing > 0).then_some(problem));
+        problems.report(ProblemKind::CRLS, (failing > 0).then_some(problem));
     });
     Box::pin(maintenance).await;
 }

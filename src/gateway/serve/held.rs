@@ -1,17 +1,14 @@
 //! Pauses delivery and mesh observation on a restored cluster until an operator releases it.
 
 use peat_gateway_cluster::Handle;
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_state::query;
 use tokio_util::sync::CancellationToken;
-
-/// The name of the notice that reports a restored cluster waiting to be released.
-const NOTICE: &str = "restored";
 
 /// Waits until delivery and observation are allowed. Returns `false` if `shutdown` is canceled first.
 pub(super) async fn released(
     handle: &Handle,
-    notices: &Notices,
+    problems: &ProblemRegistry,
     shutdown: &CancellationToken,
 ) -> bool {
     let mut changes = handle.changes();
@@ -21,19 +18,19 @@ pub(super) async fn released(
         let is_held = query::origin(&handle.local_view())
             .map_or(true, |origin| origin.is_some_and(|origin| origin.is_held == Some(true)));
         if !is_held {
-            notices.set(NOTICE, None);
+            problems.report(ProblemKind::RESTORED, None);
             return true;
         }
         let held = "this cluster was restored from a backup: delivery and mesh observation are paused until \
                     `peat-gateway cluster release`; `peat-gateway cluster status` lists what to check first";
-        if notices.set(NOTICE, Some(held.to_owned())) {
+        if problems.report(ProblemKind::RESTORED, Some(held.to_owned())) {
             tracing::warn!("{held}");
         }
         let changed = changes.wait_for(|now| now.settings != settings);
         match shutdown.run_until_cancelled(changed).await {
             Some(Ok(_)) => {}
             _ => {
-                notices.set(NOTICE, None);
+                problems.report(ProblemKind::RESTORED, None);
                 return false;
             }
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use peat_gateway_cluster::Handle;
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::catalog;
 use peat_gateway_state::query;
 use prometheus::Registry;
@@ -13,8 +13,8 @@ use super::completeness::Series;
 /// Interval between checks for new measurements.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Keeps the metrics and the notice up to date for as long as it is polled.
-pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) {
+/// Keeps the metrics and the problem up to date for as long as it is polled.
+pub(super) async fn watch(registry: Registry, problems: ProblemRegistry, handle: Handle) {
     let mut bytes = Series::register(&registry, &catalog::HISTORY_BYTES);
     let mut over_limit = Series::register(&registry, &catalog::HISTORY_OVER_LIMIT);
     let mut seen = None;
@@ -34,7 +34,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
                     all.iter().map(|(org, usage)| ([org.to_string()], usage.over_limit.into()));
                 over_limit.replace(flags);
                 let count = all.iter().filter(|(_, usage)| usage.over_limit).count();
-                notices.set("history", (count > 0).then(|| problem(count)));
+                problems.report(ProblemKind::HISTORY, (count > 0).then(|| problem(count)));
             }
             Ok(Err(error)) => tracing::debug!(%error, "failed to read history usage; retrying"),
             Err(error) => tracing::debug!(%error, "failed to read history usage; retrying"),

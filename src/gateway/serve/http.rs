@@ -6,8 +6,8 @@ use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens, TrustedPr
 use peat_gateway_cluster::{Handle, listen};
 use peat_gateway_config::{self as config, Config};
 use peat_gateway_control::mesh_address::MeshAddresses;
-use peat_gateway_control::notices::Notices;
 use peat_gateway_control::{Service, Settings, providers};
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::Keyring;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
@@ -133,7 +133,7 @@ pub(super) fn settings(
         access,
         registry: registry.clone(),
         draining: draining.clone(),
-        notices: Notices::default(),
+        notices: ProblemRegistry::default(),
         ui: Ui { folder: gateway.ui_dir.clone() },
         certificate,
         trusted_proxies: TrustedProxies::from_iter(gateway.trusted_proxies.iter().copied())

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::{Handle, ProposeError};
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_keys::check::{self, KEY_CHECK_TEXT, MissingKeys, key_check_binding};
 use peat_gateway_keys::{KeyError, Keyring};
 use peat_gateway_leader::LeaderWork;
@@ -164,9 +164,9 @@ async fn try_key(
 pub(super) fn watch_key_check(
     handle: &Handle,
     keyring: &Keyring,
-    notices: &Notices,
+    problems: &ProblemRegistry,
 ) -> impl Future<Output = LeadershipError> + use<> {
-    let (handle, keyring, notices) = (handle.clone(), keyring.clone(), notices.clone());
+    let (handle, keyring, problems) = (handle.clone(), keyring.clone(), problems.clone());
     async move {
         let mut changes = handle.changes();
         let (mut checked, mut configuration) = (None, None);
@@ -185,7 +185,7 @@ pub(super) fn watch_key_check(
                             "secrets are encrypted with the cluster's key"
                         );
                         match check_secrets(&handle, &keyring) {
-                            Ok(problem) => drop(notices.set("keys", problem)),
+                            Ok(problem) => drop(problems.report(ProblemKind::KEYS, problem)),
                             Err(error) => return error,
                         }
                         checked = Some(settings.key_check);

@@ -6,7 +6,7 @@ use peat_gateway_cdc::sinks::NodeSettings;
 use peat_gateway_cluster::Handle;
 use peat_gateway_config::Config;
 use peat_gateway_control::Service;
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
 use prometheus::Registry;
 
@@ -26,7 +26,7 @@ impl Ingress {
         None
     }
 
-    async fn monitor(self, _: Handle, _: Notices) {}
+    async fn monitor(self, _: Handle, _: ProblemRegistry) {}
 
     async fn run(self, _: LeaderWork) {}
 }
@@ -35,7 +35,7 @@ impl Ingress {
 #[derive(Clone)]
 pub(super) struct LeaderTasks {
     service: Service,
-    notices: Notices,
+    problems: ProblemRegistry,
     sinks: NodeSettings,
     checkpoint_interval: Duration,
     ingress: Option<Ingress>,
@@ -45,13 +45,13 @@ impl LeaderTasks {
     pub(super) fn new(
         config: &Config,
         service: &Service,
-        notices: &Notices,
+        problems: &ProblemRegistry,
         registry: &Registry,
     ) -> Self {
         Self {
             ingress: Ingress::new(&config.ingress, service, registry),
             service: service.clone(),
-            notices: notices.clone(),
+            problems: problems.clone(),
             sinks: sink_settings(config),
             checkpoint_interval: Duration::from_secs(config.gateway.audit_checkpoint_interval_s),
         }
@@ -60,13 +60,13 @@ impl LeaderTasks {
     /// Reports the state of the ingress on this node, whether or not it is the leader.
     pub(super) async fn monitor(self, handle: Handle) {
         if let Some(ingress) = self.ingress {
-            ingress.monitor(handle, self.notices).await;
+            ingress.monitor(handle, self.problems).await;
         }
     }
 
     /// Runs until this node loses leadership.
     pub(super) async fn run(self, work: LeaderWork) {
-        let Self { service, notices, sinks, ingress, checkpoint_interval } = self;
+        let Self { service, problems, sinks, ingress, checkpoint_interval } = self;
         let commands = async {
             if let Some(ingress) = ingress {
                 Box::pin(ingress.run(work.clone())).await;
@@ -75,11 +75,11 @@ impl LeaderTasks {
         let audit = async {
             // A restored cluster may be a drill. Its chains fork from the real ones and must not reach the SIEM,
             // and it must not take the real cluster's commands.
-            if held::released(&work.handle, &notices, &work.shutdown).await {
+            if held::released(&work.handle, &problems, &work.shutdown).await {
                 tokio::join!(
                     work.shutdown
                         .run_until_cancelled(service.checkpoints.run_schedule(checkpoint_interval)),
-                    service.audit_forwarding.clone().run(work.clone(), sinks, notices.clone()),
+                    service.audit_forwarding.clone().run(work.clone(), sinks, problems.clone()),
                     commands,
                 );
             }

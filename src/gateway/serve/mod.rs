@@ -43,7 +43,7 @@ use peat_gateway_cluster::{
 };
 use peat_gateway_config::{self as config, Config, Secret};
 use peat_gateway_control::Service;
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{self as keys, KekFileError, KeyError, Keyring};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_observer as observer;
@@ -173,22 +173,22 @@ where
     let _expiry = AbortOnDropHandle::new(tokio::spawn(async move {
         expiry::watch(&expiry_registry, expiry_handle, peer_ca).await;
     }));
-    let notices = api_settings.notices.clone();
+    let problems = api_settings.notices.clone();
     let proxy_names = config.gateway.trusted_proxy_names.clone();
-    let proxies = api_settings.trusted_proxies.clone().follow(proxy_names, notices.clone());
+    let proxies = api_settings.trusted_proxies.clone().follow(proxy_names, problems.clone());
     let _proxies = AbortOnDropHandle::new(tokio::spawn(proxies));
     let _following = stateful_set.clone().map(|set| {
-        let following = set.follow(handle.clone(), notices.clone(), registry.clone());
+        let following = set.follow(handle.clone(), problems.clone(), registry.clone());
         AbortOnDropHandle::new(tokio::spawn(following))
     });
     let backups = backup::start(&config, &handle, &registry);
-    let observer = observer(&config, &registry, &service, notices.clone())?;
+    let observer = observer(&config, &registry, &service, problems.clone())?;
     let tiles = (config.gateway.ui_tile_url.as_deref(), config.gateway.ui_tile_credit.as_deref());
     let server = api::Server::new(service.clone(), api_settings.clone(), http_shutdown.clone())
         .with_map_tiles(tiles.0, tiles.1);
     let _peer_query_handler =
         peer_queries::start(&config, &handle, (&server, &api_settings), &backups, &observer);
-    let completeness = completeness::watch(service.clone(), registry.clone(), notices.clone());
+    let completeness = completeness::watch(service.clone(), registry.clone(), problems.clone());
     let _completeness = AbortOnDropHandle::new(tokio::spawn(completeness));
     let ports = service.formations.bound_ports().clone().follow();
     let _ports = AbortOnDropHandle::new(tokio::spawn(ports));
@@ -202,22 +202,22 @@ where
     let _reload = AbortOnDropHandle::new(tokio::spawn(reload));
     let mut http = tokio::spawn(server.serve(listener));
     http::announce_ui(&config);
-    let key_check = initialize::watch_key_check(&handle, &keyring, &notices);
-    let held_notices = notices.clone();
-    let sink_watch = sink_watch::watch(registry.clone(), notices.clone(), handle.clone());
+    let key_check = initialize::watch_key_check(&handle, &keyring, &problems);
+    let held_problems = problems.clone();
+    let sink_watch = sink_watch::watch(registry.clone(), problems.clone(), handle.clone());
     let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
     let token_watch = token_watch::watch(registry.clone(), handle.clone());
     let _token_watch = AbortOnDropHandle::new(tokio::spawn(token_watch));
-    let crl_watch = crl_watch::watch(service.providers.clone(), registry.clone(), notices.clone());
+    let crl_watch = crl_watch::watch(service.providers.clone(), registry.clone(), problems.clone());
     let _crl_watch = AbortOnDropHandle::new(tokio::spawn(crl_watch));
     let providers = service.providers.clone();
     let probes =
-        provider_watch::watch(providers, registry.clone(), notices.clone(), handle.clone());
+        provider_watch::watch(providers, registry.clone(), problems.clone(), handle.clone());
     let _probes = AbortOnDropHandle::new(tokio::spawn(probes));
-    let history_watch = history_watch::watch(registry.clone(), notices.clone(), handle.clone());
+    let history_watch = history_watch::watch(registry.clone(), problems.clone(), handle.clone());
     let _history_watch = AbortOnDropHandle::new(tokio::spawn(history_watch));
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
-    let tasks = leader_tasks::LeaderTasks::new(&config, &service, &notices, &registry);
+    let tasks = leader_tasks::LeaderTasks::new(&config, &service, &problems, &registry);
     let _ingress_monitor =
         AbortOnDropHandle::new(tokio::spawn(tasks.clone().monitor(handle.clone())));
     let providers = service.providers.clone();
@@ -227,12 +227,12 @@ where
         work: move |work: LeaderWork| {
             // If either the observer or delivery exits, stop the other too, so that both are restarted.
             let stop = work.shutdown.clone();
-            let held = (work.handle.clone(), held_notices.clone(), work.shutdown.clone());
+            let held = (work.handle.clone(), held_problems.clone(), work.shutdown.clone());
             let observer = observer::run(work.clone(), observer.clone());
             let delivery = cdc::run(work.clone(), sink_settings.clone(), sink_registry.clone());
             let outside = async move {
-                let (handle, notices, shutdown) = held;
-                if held::released(&handle, &notices, &shutdown).await {
+                let (handle, problems, shutdown) = held;
+                if held::released(&handle, &problems, &shutdown).await {
                     tokio::join!(
                         observer.inspect(|()| stop.cancel()),
                         delivery.inspect(|()| stop.cancel()),
@@ -396,14 +396,14 @@ fn observer(
     config: &Config,
     registry: &Registry,
     service: &Service,
-    notices: Notices,
+    problems: ProblemRegistry,
 ) -> Result<observer::Observer, ServeError> {
     let metrics = observer::Metrics::register(registry)
         .map_err(|error| ServeError::Failed(error.to_string()))?;
     memory::set_budget(config, &metrics.memory);
     Ok(observer::Observer {
         node_name: config.mesh.node_name.clone(),
-        troubles: observer::PeerErrors::new(notices, metrics.nodes_refused.clone()),
+        troubles: observer::PeerErrors::new(problems, metrics.nodes_refused.clone()),
         metrics,
         peers: observer::Peers::default(),
         ports: observer::Ports::default(),

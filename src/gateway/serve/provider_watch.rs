@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use peat_gateway_cluster::Handle;
-use peat_gateway_control::notices::Notices;
 use peat_gateway_control::providers::Providers;
 use peat_gateway_control::{Error, Kind};
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::Provider;
@@ -99,7 +99,7 @@ type Known = BTreeMap<ScopedId, Probed>;
 pub(super) async fn watch(
     providers: Providers,
     registry: Registry,
-    notices: Notices,
+    problems: ProblemRegistry,
     handle: Handle,
 ) {
     let up = register(&registry, catalog::IDP_UP.int_gauge_vec());
@@ -141,7 +141,7 @@ pub(super) async fn watch(
             known.iter().filter_map(|(name, probed)| Some((name, probed.result?.err()?)));
         let failures: Vec<_> = failures.collect();
         failing.with_label_values::<&str>(&[]).set(failures.len().try_into().unwrap_or(i64::MAX));
-        notices.set("identity_providers", problem(&failures));
+        problems.report(ProblemKind::IDENTITY_PROVIDERS, problem(&failures));
     }
 }
 

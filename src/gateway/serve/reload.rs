@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use peat_gateway_api::{Access, ApiSettings, ServerCertificate, Tokens};
 use peat_gateway_cluster::Handle;
 use peat_gateway_config::{Config, Secret, check_admin_tokens, check_cluster_token};
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_host::saved_text::decode;
 use peat_gateway_metrics::catalog;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Registry};
@@ -41,13 +41,13 @@ enum Watched {
 }
 
 impl Watched {
-    /// Returns the name that metrics, logs and problems use.
-    fn name(&self) -> &'static str {
+    /// Returns the kind of problem that an invalid file causes. Metrics and logs use its name too.
+    fn kind(&self) -> ProblemKind {
         match self {
-            Watched::PeerCertificates(_) => "peer_certificates",
-            Watched::ApiCertificate(_) => "api_certificate",
-            Watched::AdminToken(..) => "admin_token",
-            Watched::ClusterToken(..) => "cluster_token",
+            Watched::PeerCertificates(_) => ProblemKind::PEER_CERTIFICATE_FILES,
+            Watched::ApiCertificate(_) => ProblemKind::API_CERTIFICATE_FILE,
+            Watched::AdminToken(..) => ProblemKind::ADMIN_TOKEN_FILE,
+            Watched::ClusterToken(..) => ProblemKind::CLUSTER_TOKEN_FILE,
         }
     }
 
@@ -91,7 +91,7 @@ pub(super) struct Reload {
     watched: Vec<(Watched, Option<String>)>,
     handle: Handle,
     api_certificate: Option<ServerCertificate>,
-    problems: Notices,
+    problems: ProblemRegistry,
     reloads: IntCounterVec,
     invalid: IntGaugeVec,
     peer_expiry: IntGauge,
@@ -132,9 +132,9 @@ impl Reload {
 
     fn register(&self, registry: &Registry) {
         for (watched, _) in &self.watched {
-            self.invalid.with_label_values(&[watched.name()]).set(0);
+            self.invalid.with_label_values(&[watched.kind().name]).set(0);
             for result in ["done", "refused"] {
-                self.reloads.with_label_values(&[watched.name(), result]).inc_by(0);
+                self.reloads.with_label_values(&[watched.kind().name, result]).inc_by(0);
             }
         }
         self.update_expiry_metrics();
@@ -180,15 +180,16 @@ impl Reload {
             let (watched, before) = self.watched[number].clone();
             let found = watched.reload().await.map_err(|error| error.to_string());
             self.watched[number].1 = found.as_ref().err().cloned();
-            self.note(watched.name(), found, before.is_some());
+            self.note(watched.kind(), found, before.is_some());
         }
         self.update_expiry_metrics();
     }
 
-    fn note(&self, what: &'static str, found: Result<bool, String>, bad_before: bool) {
+    fn note(&self, kind: ProblemKind, found: Result<bool, String>, bad_before: bool) {
+        let what = kind.name;
         match found {
             Ok(changed) => {
-                if self.problems.set(what, None) && !changed {
+                if self.problems.report(kind, None) && !changed {
                     info!(what, "the file was reverted to the version in use");
                 }
                 self.invalid.with_label_values(&[what]).set(0);
@@ -200,7 +201,7 @@ impl Reload {
             Err(reason) if bad_before => {
                 self.invalid.with_label_values(&[what]).set(1);
                 let problem = format!("{reason}; keeping the previous version. Fix the file");
-                if self.problems.set(what, Some(problem)) {
+                if self.problems.report(kind, Some(problem)) {
                     error!(what, reason, "failed to reload file; keeping the previous version");
                     self.reloads.with_label_values(&[what, "refused"]).inc();
                 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use peat_gateway_cdc::SinkState;
 use peat_gateway_cluster::Handle;
-use peat_gateway_control::notices::Notices;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::catalog;
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
@@ -30,8 +30,8 @@ const STATES: [SinkState; 6] = [
 /// A sink, its cursor, the head of its organization's journal, and whether the sink has warnings.
 type SinkSample = (Sink, Cursor, u64, bool);
 
-/// Keeps metrics and notices up to date for as long as it is polled.
-pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) {
+/// Keeps metrics and problems up to date for as long as it is polled.
+pub(super) async fn watch(registry: Registry, problems: ProblemRegistry, handle: Handle) {
     let mut names = Series::register(&registry, &catalog::SINK_INFO);
     let mut states = Series::register(&registry, &catalog::SINK_STATE);
     let mut totals = Series::register(&registry, &catalog::SINKS_BY_STATE);
@@ -66,7 +66,7 @@ pub(super) async fn watch(registry: Registry, notices: Notices, handle: Handle) 
                 let states = sinks
                     .iter()
                     .map(|(sink, cursor, _, warns)| (SinkState::of(sink, cursor), cursor, *warns));
-                notices.set("sinks", problem(states, unix_ms()));
+                problems.report(ProblemKind::SINKS, problem(states, unix_ms()));
             }
             Ok(Err(error)) => tracing::warn!(%error, "failed to read sink states"),
             // The runtime is shutting down.

@@ -1,4 +1,4 @@
-//! The process's interface to its host: clock, environment, files, signals, exit codes and health notices.
+//! The process's interface to its host: clock, environment, files, signals, exit codes and health problems.
 
 pub mod causes;
 pub mod clock;
@@ -12,6 +12,7 @@ pub mod open_files;
 pub mod parent;
 pub mod pem;
 pub mod private_file;
+pub mod problems;
 pub mod saved_text;
 pub mod secret;
 pub mod signals;

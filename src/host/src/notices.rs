@@ -1,25 +1,16 @@
-//! Problems that any component of a node can report for `/health` to show.
+//! The untyped interface to the [problem registry](crate::problems). New code reports a [`ProblemKind`].
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
-
-/// Named problems that don't prevent this node from serving. Clones share the same set.
-#[derive(Clone, Debug, Default)]
-pub struct Notices(Arc<Mutex<BTreeMap<&'static str, String>>>);
+pub use crate::problems::ProblemRegistry as Notices;
+use crate::problems::{Problem, ProblemKind};
 
 impl Notices {
-    /// Sets the problem with this name, or clears it for `None`. Returns `false` if nothing changed.
+    /// Sets this node's problem with this name, or clears it for `None`. Returns `false` if nothing changed.
     pub fn set(&self, name: &'static str, problem: Option<String>) -> bool {
-        let mut notices = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match problem {
-            Some(problem) => notices.insert(name, problem.clone()) != Some(problem),
-            None => notices.remove(name).is_some(),
-        }
+        self.report(ProblemKind::node(name), problem)
     }
 
-    /// Returns all current problems, one sentence each.
+    /// Returns the reported problems, one sentence each, without those of sources.
     pub fn all(&self) -> Vec<String> {
-        let notices = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        notices.iter().map(|(name, problem)| format!("{name}: {problem}")).collect()
+        self.reported().iter().map(Problem::to_string).collect()
     }
 }

@@ -27,7 +27,7 @@ use std::time::Duration;
 use peat_gateway_cluster::Handle;
 use peat_gateway_config as config;
 use peat_gateway_control::Service;
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::version::INGRESS_FROM;
 use peat_gateway_state::command::{IngressUpdate, ReportIngress};
@@ -61,8 +61,8 @@ impl Ingress {
     }
 
     /// Keeps this node's `/health` and metrics up to date for as long as it is polled.
-    pub async fn monitor(self, handle: Handle, notices: Notices) {
-        self.metrics.monitor(handle, notices).await;
+    pub async fn monitor(self, handle: Handle, problems: ProblemRegistry) {
+        self.metrics.monitor(handle, problems).await;
     }
 
     /// Consumes commands until this node loses leadership.

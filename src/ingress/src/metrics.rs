@@ -1,10 +1,10 @@
-//! The ingress's metrics and its notices in `/health`, which is public and names no organization or server.
+//! The ingress's metrics and its problems in `/health`, which is public and names no organization or server.
 
 use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::ingress::connection_problem;
-use peat_gateway_control::notices::Notices;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::{ReadError, Reader, Space, query};
@@ -43,7 +43,7 @@ impl Metrics {
         }
     }
 
-    pub(crate) async fn monitor(&self, handle: Handle, notices: Notices) {
+    pub(crate) async fn monitor(&self, handle: Handle, problems: ProblemRegistry) {
         let (mut seen, mut down_since) = (None, None);
         let mut known: Vec<OrgId> = Vec::new();
         loop {
@@ -60,8 +60,8 @@ impl Metrics {
             down_since = (!is_up).then(|| down_since.unwrap_or_else(Instant::now));
             let is_down = down_since.is_some_and(|since: Instant| since.elapsed() >= CONNECT_GRACE);
             let advice = "`peat-gateway ingress status --org ORG` shows the cause";
-            notices.set(
-                "ingress",
+            problems.report(
+                ProblemKind::INGRESS,
                 is_down
                     .then(|| format!("the leader is not consuming commands from NATS; {advice}")),
             );
@@ -85,12 +85,13 @@ impl Metrics {
                 "the commands of {degraded} organization(s) are late or can't be consumed (the metric \
                  `peat_ingress_degraded` names them); {advice}"
             );
-            notices.set("ingress_degraded", (degraded > 0).then_some(late));
+            problems.report(ProblemKind::INGRESS_DEGRADED, (degraded > 0).then_some(late));
             let failed = format!(
                 "{dead_letters} command(s) failed (the metric `peat_ingress_dead_letters` names the \
                  organizations); replay or discard them with `peat-gateway ingress`"
             );
-            notices.set("ingress_dead_letters", (dead_letters > 0).then_some(failed));
+            problems
+                .report(ProblemKind::INGRESS_DEAD_LETTERS, (dead_letters > 0).then_some(failed));
         }
     }
 }

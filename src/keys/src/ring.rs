@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use peat_gateway_host::problems::{Problem, ProblemKind};
 use prometheus::Registry;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
@@ -131,8 +132,16 @@ impl Keyring {
 
     /// Returns one message for each key provider that is currently failing.
     pub fn problems(&self) -> Vec<String> {
-        let guards = self.0.keys.iter().filter_map(|key| key.guard.as_ref());
-        guards.filter_map(Guard::problem).collect()
+        self.outages().into_iter().map(|outage| outage.message).collect()
+    }
+
+    /// Returns one problem for each key provider that is currently failing.
+    pub fn outages(&self) -> Vec<Problem> {
+        let outage = |key: &Key| {
+            let message = key.guard.as_ref()?.problem()?;
+            Some(Problem::new(ProblemKind::KEY_PROVIDER, message).about(key.name.clone()))
+        };
+        self.0.keys.iter().filter_map(outage).collect()
     }
 
     /// Whether any key has a remote provider.

@@ -62,5 +62,6 @@ fn users_are_limited_by_their_roles_and_need_a_second_person_for_dangerous_actio
         assert!(!is_noticed().await);
         run(ADMIN_TOKEN, "org list").json();
         assert!(is_noticed().await);
+        assert!(admin.read("/cluster/health").await.to_string().contains("meant for emergencies"));
     });
 }

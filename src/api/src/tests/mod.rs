@@ -79,7 +79,7 @@ fn settings(access: Access) -> ApiSettings {
         access,
         registry: Registry::new(),
         draining: CancellationToken::new(),
-        notices: Notices::default(),
+        notices: ProblemRegistry::default(),
         ui: Ui::default(),
         certificate: None,
         trusted_proxies: Default::default(),

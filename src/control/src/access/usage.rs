@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::problems::{Problem, ProblemKind};
 use peat_gateway_state::command::ChangeAccess;
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::{Role, RoleBinding};
@@ -82,6 +83,11 @@ impl Authenticator {
     /// Returns a warning if this node accepted the admin token within the last hour even though a person or
     /// group has the platform administrator role. Until then, the token is the normal way to sign in.
     pub async fn admin_token_notice(&self) -> Option<String> {
+        self.admin_token_problem().await.map(|problem| problem.to_string())
+    }
+
+    /// Returns the warning of [`Authenticator::admin_token_notice`] as a problem.
+    pub(crate) async fn admin_token_problem(&self) -> Option<Problem> {
         let used_at = self.usage.admin_token_used_at.load(Ordering::Relaxed);
         let ago_ms = unix_ms().saturating_sub(used_at);
         if ago_ms >= NOTICE_MS {
@@ -92,11 +98,12 @@ impl Authenticator {
                 .ok()?;
         let mut earlier = bindings.iter().filter(|binding| binding.stamp.changed_at < used_at);
         earlier.any(|binding| binding.grant.role == Role::PlatformAdmin).then(|| {
-            format!(
-                "access: the admin token, which is meant for emergencies, was used {} min ago; check the audit \
+            let message = format!(
+                "the admin token, which is meant for emergencies, was used {} min ago; check the audit \
                  log for actions by 'admin'",
                 ago_ms / 60_000
-            )
+            );
+Problem::new(ProblemKind::ADMIN_TOKEN_USED, message)
         })
     }
 }

@@ -12,6 +12,7 @@ use peat_gateway_api_types::audit::entry::AuditEntryView;
 use peat_gateway_cdc::sinks::{
     AUDIT_KIND, Delivery, Destination, NodeSettings, OpenContext, SinkType,
 };
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::audit::chain_name;
 use peat_gateway_state::command::ReportForwarding;
@@ -22,7 +23,6 @@ use serde_json::json;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::forwarding::AuditForwarding;
-use crate::notices::Notices;
 
 /// Minimum interval between polls for new entries, and the initial retry delay.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,14 +38,12 @@ const STEP_SCANNED_MAX: u64 = 50_000;
 /// Used in place of an event's formation ID, and as the directory name for files. No formation or organization
 /// has this ID.
 const AUDIT_APP_ID: &str = "_audit";
-/// The name of the notice in `/health`.
-const NOTICE: &str = "audit_forwarding";
 
 type ForwardResult<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 impl AuditForwarding {
     /// Runs one task per forwarding configuration until this node loses leadership.
-    pub async fn run(self, work: LeaderWork, mut node: NodeSettings, notices: Notices) {
+    pub async fn run(self, work: LeaderWork, mut node: NodeSettings, problems: ProblemRegistry) {
         node.file_sink_root.push(AUDIT_APP_ID);
         let mut tasks = BTreeMap::new();
         while work.shutdown.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
@@ -60,7 +58,7 @@ impl AuditForwarding {
                 forwardings.iter().filter(|forwarding| forwarding.failure.is_some()).count();
             let notice =
                 || format!("{failing} failing; run `peat-gateway audit forward show` for details");
-            notices.set(NOTICE, (failing > 0).then(notice));
+            problems.report(ProblemKind::AUDIT_FORWARDING, (failing > 0).then(notice));
             let mut previous = std::mem::take(&mut tasks);
             for forwarding in forwardings {
                 let revision = forwarding.revision;
@@ -76,7 +74,7 @@ impl AuditForwarding {
                 tasks.insert(revision, task);
             }
         }
-        notices.set(NOTICE, None);
+        problems.report(ProblemKind::AUDIT_FORWARDING, None);
     }
 }
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use peat_gateway_control::completeness::GapReason;
-use peat_gateway_control::notices::Notices;
 use peat_gateway_host::causes::chain;
+use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_mesh::endpoint::{
     CLOSE_AUTH_FAILED, CLOSE_CERTIFICATE_REQUIRED, CLOSE_NOT_A_MEMBER, LinkError,
 };
@@ -16,14 +16,10 @@ use prometheus::IntGauge;
 
 use crate::gaps::FormationGaps;
 
-/// Maximum number of devices listed in one notice.
+/// Maximum number of devices listed in one problem.
 const LISTED_MAX: usize = 3;
 /// Maximum number of tracked devices. Further ones are ignored.
 const DEVICES_MAX: usize = 1000;
-/// The name of the notice about devices that the gateway can't connect to.
-const NOTICE: &str = "mesh";
-/// The name of the notice about copied keys.
-const DUPLICATE_KEYS_NOTICE: &str = "mesh keys";
 
 /// Keys that are in use at two addresses concurrently, by formation.
 type DuplicateKeys = BTreeMap<(OrgId, AppId), BTreeSet<EndpointId>>;
@@ -34,7 +30,7 @@ type ByDevice = BTreeMap<(OrgId, AppId, EndpointId), &'static str>;
 pub struct PeerErrors {
     known: Arc<Mutex<ByDevice>>,
     duplicates: Arc<Mutex<DuplicateKeys>>,
-    notices: Notices,
+    problems: ProblemRegistry,
     count: IntGauge,
 }
 
@@ -48,9 +44,9 @@ pub(crate) struct FormationPeerErrors {
 }
 
 impl PeerErrors {
-    /// Creates an empty list, which is published through `notices` and the gauge `count`.
-    pub fn new(notices: Notices, count: IntGauge) -> Self {
-        Self { known: Arc::default(), duplicates: Arc::default(), notices, count }
+    /// Creates an empty list, which is published through `problems` and the gauge `count`.
+    pub fn new(problems: ProblemRegistry, count: IntGauge) -> Self {
+        Self { known: Arc::default(), duplicates: Arc::default(), problems, count }
     }
 
     pub(crate) fn of(&self, org: &OrgId, app: &AppId, gaps: FormationGaps) -> FormationPeerErrors {
@@ -61,7 +57,7 @@ impl PeerErrors {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&mut known);
         self.count.set(i64::try_from(known.len()).unwrap_or(i64::MAX));
-        self.notices.set(NOTICE, describe(&known));
+        self.problems.report(ProblemKind::DEVICE_CONNECTIONS, describe(&known));
         changed
     }
 }
@@ -143,7 +139,7 @@ impl FormationPeerErrors {
                 listed.join("; ")
             )
         });
-        self.all.notices.set(DUPLICATE_KEYS_NOTICE, problem);
+        self.all.problems.report(ProblemKind::DUPLICATE_DEVICE_KEYS, problem);
     }
 
     /// Records that a device is connected.

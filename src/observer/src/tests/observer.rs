@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use peat_gateway_control::memory::Memory;
 use peat_gateway_control::mesh_address::MeshAddresses;
-use peat_gateway_control::notices::Notices;
 use peat_gateway_control::{Service, Settings};
+use peat_gateway_host::problems::ProblemRegistry;
 use peat_gateway_keys::{Kek, Keyring};
 use peat_gateway_mesh::endpoint::PeerAddress;
 use peat_gateway_mesh::identity;
@@ -66,7 +66,7 @@ pub(super) fn node_state(bind: SocketAddr) -> NodeState {
         node_name: "gateway".into(),
         peers: Peers::default(),
         ports: Ports::default(),
-        troubles: PeerErrors::new(Notices::default(), metrics.nodes_refused.clone()),
+        troubles: PeerErrors::new(ProblemRegistry::default(), metrics.nodes_refused.clone()),
         service: service(bind),
         metrics,
     })

@@ -79,7 +79,7 @@ function healthNeeds(listed: string[]): Need[] {
   const reports = nodes.flatMap(({ name, health }) =>
     (health?.problems ?? []).map((text) => ({ name, text })),
   );
-  // Only the responding node's own `/health` reports the use of the admin token.
+  // An older node reports the use of the admin token only in its own `/health`.
   const texts = new Set([...reports.map(({ text }) => text), ...(health?.data?.problems ?? [])]);
   const problems = [...texts].flatMap((text): Need[] => {
     const [subject, ...rest] = text.split(': ');

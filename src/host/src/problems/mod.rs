@@ -1,0 +1,160 @@
+//! The registry of everything on a node that needs an operator.
+//!
+//! ```text
+//!   tasks that detect a problem ─────────report──►┌──────────┐
+//!   alarms, key providers, admin token ◄──query───│ registry │──► /health, /readyz, /cluster/health
+//!                                                 └──────────┘
+//! ```
+//!
+//! A component that already tracks its own failures registers a source, so that there is no copy to go stale.
+
+mod kind;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub use kind::{ProblemKind, Scope};
+
+/// A current problem. Its kind and subject identify it for as long as it lasts, while its message may change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Problem {
+    /// The problem's name and scope.
+    pub kind: ProblemKind,
+    /// Distinguishes problems of the same kind. Empty if the kind has at most one.
+    pub subject: String,
+    /// What is wrong and what to do. `/health` shows it without authentication.
+    pub message: String,
+}
+
+impl Problem {
+    /// Creates a problem without a subject.
+    pub fn new(kind: ProblemKind, message: String) -> Self {
+        Self { kind, subject: String::new(), message }
+    }
+
+    /// Sets the subject.
+    #[must_use]
+    pub fn about(self, subject: String) -> Self {
+        Self { subject, ..self }
+    }
+}
+
+/// Formats the problem as an entry of `problems` in `/health`.
+impl fmt::Display for Problem {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            // The text is the same as in the key status, which has no prefix.
+            ProblemKind::KEY_PROVIDER => formatter.write_str(&self.message),
+            kind => write!(formatter, "{}: {}", kind.name, self.message),
+        }
+    }
+}
+
+type Source = Arc<dyn Fn() -> Vec<Problem> + Send + Sync>;
+
+#[derive(Default)]
+struct Entries {
+    reported: BTreeMap<&'static str, Problem>,
+    sources: Vec<(ProblemKind, Source)>,
+}
+
+/// A node's current problems. Clones share them.
+#[derive(Clone, Default)]
+pub struct ProblemRegistry(Arc<Mutex<Entries>>);
+
+impl ProblemRegistry {
+    /// Raises or updates the problem of this kind, or resolves it for `None`. Returns `false` if nothing changed.
+    pub fn report(&self, kind: ProblemKind, message: Option<String>) -> bool {
+        let reported = &mut self.lock().reported;
+        match message.map(|message| Problem::new(kind, message)) {
+            Some(problem) => reported.insert(kind.name, problem.clone()) != Some(problem),
+            None => reported.remove(kind.name).is_some(),
+        }
+    }
+
+    /// Sets the function that returns the problems of this kind. It is called on request threads, so it must be fast.
+    pub fn set_source(
+        &self,
+        kind: ProblemKind,
+        source: impl Fn() -> Vec<Problem> + Send + Sync + 'static,
+    ) {
+        let sources = &mut self.lock().sources;
+        sources.retain(|(other, _)| *other != kind);
+        sources.push((kind, Arc::new(source)));
+    }
+
+    /// Returns the problems of the selected kinds: the reported ones by name, and then those of each source.
+    pub fn current(&self, is_selected: impl Fn(ProblemKind) -> bool) -> Vec<Problem> {
+        let mut problems = self.reported();
+        problems.retain(|problem| is_selected(problem.kind));
+        // Sources take their own locks, so they are called without this one.
+        let sources = self.lock().sources.clone();
+        let selected = sources.iter().filter(|(kind, _)| is_selected(*kind));
+        problems.extend(selected.flat_map(|(_, source)| source()));
+        problems
+    }
+
+    pub(crate) fn reported(&self) -> Vec<Problem> {
+        self.lock().reported.values().cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Entries> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for ProblemRegistry {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("ProblemRegistry").field(&self.reported()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(registry: &ProblemRegistry) -> Vec<String> {
+        registry.current(|_| true).iter().map(Problem::to_string).collect()
+    }
+
+    #[test]
+    fn new_message_updates_a_problem_until_it_is_resolved() {
+        let registry = ProblemRegistry::default();
+        let report =
+            |message: Option<&str>| registry.report(ProblemKind::SINKS, message.map(Into::into));
+        assert!(report(Some("1 suspended")));
+        assert!(!report(Some("1 suspended")));
+        assert!(report(Some("2 suspended")));
+        assert_eq!(lines(&registry), ["sinks: 2 suspended"]);
+        assert!(report(None));
+        assert!(!report(None));
+        assert!(lines(&registry).is_empty());
+    }
+
+    #[test]
+    fn reported_problems_precede_those_of_the_latest_source() {
+        let (registry, kind) = (ProblemRegistry::default(), ProblemKind::KEY_PROVIDER);
+        for message in ["replaced", "vault:a is failing"] {
+            registry.set_source(kind, move || vec![Problem::new(kind, message.into())]);
+        }
+        registry.report(ProblemKind::SINKS, Some("1 suspended".into()));
+        registry.set("custom", Some("broken".into()));
+        assert_eq!(
+            lines(&registry),
+            ["custom: broken", "sinks: 1 suspended", "vault:a is failing"]
+        );
+        assert_eq!(registry.all(), ["custom: broken", "sinks: 1 suspended"]);
+    }
+
+    #[test]
+    fn unselected_kinds_are_neither_listed_nor_queried() {
+        let registry = ProblemRegistry::default();
+        registry.set_source(ProblemKind::ALARM, || panic!("the source was queried"));
+        registry.report(ProblemKind::CRLS, Some("missing".into()));
+        registry.report(ProblemKind::SINKS, Some("failing".into()));
+        let shared = registry.current(|kind| kind.scope == Scope::Cluster);
+        assert_eq!(shared, [Problem::new(ProblemKind::SINKS, "failing".into())]);
+    }
+}
