@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use peat_gateway_state::ids::NodeId;
-use peat_gateway_state::{Actor, Envelope};
+use peat_gateway_state::{Actor, Envelope, ReadError, Reader};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::backup::{SnapshotError, store_error};
+use crate::blocking::blocking;
 use crate::error::{
     CommonVersionError, LivenessError, PeerTlsError, ProposeError, RaiseError, ReadIndexError,
     ReadinessError,
@@ -99,6 +100,19 @@ impl Handle {
     /// Returns a view of this node's applied state, without any staleness check.
     pub fn local_view(&self) -> View {
         self.parts.core.store.view()
+    }
+
+    /// Queries [`Handle::local_view`] on a blocking thread.
+    ///
+    /// # Errors
+    /// The query failed or panicked, or the runtime is shutting down.
+    pub async fn query_local<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&dyn Reader) -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let handle = self.clone();
+        let result = blocking(move || query(&handle.local_view())).await;
+        result.map_err(|error| ReadError::Store { space: "requested", source: error.into() })?
     }
 
     /// Streams a snapshot of a local view in the snapshot file format, without buffering the whole snapshot.

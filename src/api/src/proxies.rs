@@ -10,6 +10,7 @@ use std::time::Duration;
 use axum::http::HeaderName;
 use futures_util::future::join_all;
 use peat_gateway_config::Network;
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 
 /// Interval between DNS lookups.
@@ -53,7 +54,7 @@ impl TrustedProxies {
             return;
         }
         let fixed = self.current();
-        loop {
+        let refresh = async move || {
             let (mut networks, mut problem) = (fixed.to_vec(), None);
             for found in join_all(names.iter().map(|name| resolve(name))).await {
                 match found {
@@ -63,8 +64,9 @@ impl TrustedProxies {
             }
             *self.0.write().unwrap_or_else(PoisonError::into_inner) = networks.into();
             problems.report(ProblemKind::TRUSTED_PROXY_NAMES, problem);
-            tokio::time::sleep(LOOKUP_INTERVAL).await;
-        }
+            Ok(())
+        };
+        Periodic::new("resolve trusted proxies", LOOKUP_INTERVAL).run(refresh).await;
     }
 }
 

@@ -24,9 +24,10 @@ use std::time::Duration;
 
 use peat_gateway_cluster::{Handle, InitialMembers, Leadership};
 use peat_gateway_config as config;
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
-use prometheus::{IntGaugeVec, Registry};
+use prometheus::{IntGauge, IntGaugeVec, Registry};
 use tokio::sync::watch;
 
 use client::Client;
@@ -82,55 +83,68 @@ impl StatefulSet {
         registry: Registry,
     ) {
         let failing = register(&registry, catalog::KUBERNETES_FAILING.int_gauge_vec());
-        let reconciler = Reconciler { node: &node, problems, failing };
         let waiting = register(&registry, catalog::ROLLOUT_WAITING.int_gauge());
-        let guard_rollouts = || async {
-            let reason = Box::pin(self.reconcile_rollout(&node)).await?;
-            waiting.set(reason.is_some().into());
-            if reconciler.problems.report(ProblemKind::ROLLOUT, reason.clone())
-                && let Some(reason) = reason
-            {
-                tracing::warn!("{reason}");
-            }
-            Ok(())
-        };
+        let reconciler = Reconciler { set: self, node, problems, failing, waiting };
+        let repeat = |duty, kind, interval| reconciler.clone().repeat(duty, kind, interval);
         // The tasks run concurrently, so that a slow membership change never delays the label.
         tokio::join!(
-            reconciler.repeat(ProblemKind::KUBERNETES_BOOTSTRAP, INTERVAL, || self
-                .reconcile_bootstrap(&node)),
-            reconciler.repeat(ProblemKind::KUBERNETES_MEMBERS, INTERVAL, || self
-                .reconcile_members(&node)),
-            reconciler
-                .repeat(ProblemKind::KUBERNETES_LABEL, INTERVAL, || self.reconcile_label(&node)),
-            reconciler.repeat(ProblemKind::KUBERNETES_ROLLOUT, rollout::INTERVAL, guard_rollouts),
+            repeat(Duty::Bootstrap, ProblemKind::KUBERNETES_BOOTSTRAP, INTERVAL),
+            repeat(Duty::Members, ProblemKind::KUBERNETES_MEMBERS, INTERVAL),
+            repeat(Duty::Label, ProblemKind::KUBERNETES_LABEL, INTERVAL),
+            repeat(Duty::Rollout, ProblemKind::KUBERNETES_ROLLOUT, rollout::INTERVAL),
         );
     }
 }
 
-/// Runs reconciliation tasks in a loop, and reports their failures in `/health`, the log and the metrics.
-struct Reconciler<'n> {
-    node: &'n Handle,
-    problems: ProblemRegistry,
-    failing: IntGaugeVec,
+#[derive(Clone, Copy)]
+enum Duty {
+    Bootstrap,
+    Members,
+    Label,
+    Rollout,
 }
 
-impl Reconciler<'_> {
-    async fn repeat<F>(&self, duty: ProblemKind, interval: Duration, once: impl Fn() -> F)
-    where
-        F: Future<Output = Result<(), String>>,
-    {
-        let mut leadership = self.node.leadership();
-        loop {
-            let problem = once().await.err();
-            self.failing.with_label_values(&[duty.name]).set(problem.is_some().into());
-            if self.problems.report(duty, problem.clone())
+/// Runs reconciliation tasks periodically, and reports their failures in `/health`, the log and the metrics.
+#[derive(Clone)]
+struct Reconciler {
+    set: Arc<StatefulSet>,
+    node: Handle,
+    problems: ProblemRegistry,
+    failing: IntGaugeVec,
+    waiting: IntGauge,
+}
+
+impl Reconciler {
+    async fn repeat(self, duty: Duty, kind: ProblemKind, interval: Duration) {
+        let leadership = self.node.leadership();
+        let reconcile = async move || {
+            let problem = Box::pin(self.reconcile(duty)).await.err();
+            self.failing.with_label_values(&[kind.name]).set(problem.is_some().into());
+            if self.problems.report(kind, problem.clone())
                 && let Some(problem) = problem
             {
-                tracing::warn!(duty = duty.name, "{problem}");
+                tracing::warn!(duty = kind.name, "{problem}");
             }
-            tokio::select! {
-                Ok(()) = leadership.changed() => {}
-                () = tokio::time::sleep(interval) => {}
+            Ok(())
+        };
+        let schedule = Periodic::new("reconcile with Kubernetes", interval);
+        schedule.wake_on(leadership).run(reconcile).await;
+    }
+
+    async fn reconcile(&self, duty: Duty) -> Result<(), String> {
+        match duty {
+            Duty::Bootstrap => self.set.reconcile_bootstrap(&self.node).await,
+            Duty::Members => self.set.reconcile_members(&self.node).await,
+            Duty::Label => self.set.reconcile_label(&self.node).await,
+            Duty::Rollout => {
+                let reason = Box::pin(self.set.reconcile_rollout(&self.node)).await?;
+                self.waiting.set(reason.is_some().into());
+                if self.problems.report(ProblemKind::ROLLOUT, reason.clone())
+                    && let Some(reason) = reason
+                {
+                    tracing::warn!("{reason}");
+                }
+                Ok(())
             }
         }
     }

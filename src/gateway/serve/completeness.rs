@@ -1,14 +1,15 @@
 //! Publishes the formations' completeness in every node's metrics and `/health`. `/health` is
 //! public, so it gets only counts and limits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use peat_gateway_control::Service;
 use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
-use peat_gateway_metrics::{Definition, catalog, register};
-use prometheus::{IntGaugeVec, Registry};
+use peat_gateway_metrics::{Series, catalog};
+use prometheus::Registry;
 
 /// Interval between polls of the leader.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -22,67 +23,31 @@ pub(super) async fn watch(service: Service, registry: Registry, problems: Proble
     let mut statuses = Series::register(&registry, &catalog::FORMATION_COMPLETENESS);
     let mut gaps = Series::register(&registry, &catalog::FORMATION_GAPS);
     let mut last_known = Instant::now();
-    loop {
-        match service.completeness.refresh().await {
-            Ok(all) => {
-                let labels = |one: &FormationCompleteness, last: &str| {
-                    [one.org_id.clone(), one.app_id.clone(), last.to_owned()]
-                };
-                let total = |status: CompletenessStatus| {
-                    ([status.name().to_owned()], count(&all, status) as u64)
-                };
-                totals.replace(CompletenessStatus::ALL.into_iter().map(total));
-                statuses.replace(all.iter().map(|one| (labels(one, one.status.name()), 1)));
-                gaps.replace(all.iter().flat_map(|one| {
-                    let counts = one.gaps_by_reason.iter();
-                    counts.map(move |(reason, count)| (labels(one, reason.name()), *count))
-                }));
-                if count(&all, CompletenessStatus::Unknown) == 0 {
-                    last_known = Instant::now();
-                }
-                problems.report(
-                    ProblemKind::OPEN_FILES,
-                    exceeded_limit(&all, GapReason::OpenFileLimit),
-                );
-                problems.report(
-                    ProblemKind::MESH_PORTS,
-                    exceeded_limit(&all, GapReason::PortNotExposed),
-                );
-                problems.report(
-                    ProblemKind::COMPLETENESS,
-                    problem(&all, last_known.elapsed() >= UNKNOWN_GRACE),
-                );
-            }
-            Err(error) => tracing::debug!(%error, "failed to read active formations; retrying"),
+    let refresh = async move || {
+        let all = service.completeness.refresh().await?;
+        let labels = |one: &FormationCompleteness, last: &str| {
+            [one.org_id.clone(), one.app_id.clone(), last.to_owned()]
+        };
+        let total =
+            |status: CompletenessStatus| ([status.name().to_owned()], count(&all, status) as u64);
+        totals.replace(CompletenessStatus::ALL.into_iter().map(total));
+        statuses.replace(all.iter().map(|one| (labels(one, one.status.name()), 1)));
+        gaps.replace(all.iter().flat_map(|one| {
+            let counts = one.gaps_by_reason.iter();
+            counts.map(move |(reason, count)| (labels(one, reason.name()), *count))
+        }));
+        if count(&all, CompletenessStatus::Unknown) == 0 {
+            last_known = Instant::now();
         }
-        tokio::time::sleep(INTERVAL).await;
-    }
-}
-
-/// A gauge whose set of series is replaced as a whole.
-pub(super) struct Series<const LABELS: usize> {
-    gauge: IntGaugeVec,
-    current: BTreeSet<[String; LABELS]>,
-}
-
-impl<const LABELS: usize> Series<LABELS> {
-    pub(super) fn register(registry: &Registry, metric: &Definition) -> Self {
-        assert_eq!(metric.labels.len(), LABELS, "{} has other labels", metric.name);
-        Self { gauge: register(registry, metric.int_gauge_vec()), current: BTreeSet::new() }
-    }
-
-    /// Sets the new series before removing stale ones, so that no scrape finds the gauge empty.
-    pub(super) fn replace(&mut self, series: impl Iterator<Item = ([String; LABELS], u64)>) {
-        let mut stale = std::mem::take(&mut self.current);
-        for (labels, value) in series {
-            self.gauge.with_label_values(&labels).set(value.cast_signed());
-            stale.remove(&labels);
-            self.current.insert(labels);
-        }
-        for labels in stale {
-            self.gauge.remove_label_values(&labels).ok();
-        }
-    }
+        problems.report(ProblemKind::OPEN_FILES, exceeded_limit(&all, GapReason::OpenFileLimit));
+        problems.report(ProblemKind::MESH_PORTS, exceeded_limit(&all, GapReason::PortNotExposed));
+        problems.report(
+            ProblemKind::COMPLETENESS,
+            problem(&all, last_known.elapsed() >= UNKNOWN_GRACE),
+        );
+        Ok(())
+    };
+    Periodic::new("check the completeness of formations", INTERVAL).run(refresh).await;
 }
 
 fn count(all: &[FormationCompleteness], status: CompletenessStatus) -> usize {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use peat_gateway_control::providers::{ProviderCrls, Providers};
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
-use peat_gateway_metrics::{catalog, register};
+use peat_gateway_metrics::{Series, catalog, register};
 use prometheus::Registry;
 
 /// The values of a CRL's gauges: whether it is usable, its `nextUpdate`, and its number of entries.
@@ -13,20 +13,14 @@ type Values = [u64; 3];
 
 /// Runs for as long as it is polled.
 pub(super) async fn watch(providers: Providers, registry: Registry, problems: ProblemRegistry) {
-    let gauges = [catalog::CRL_OK, catalog::CRL_NEXT_UPDATE, catalog::CRL_ENTRIES]
-        .map(|metric| register(&registry, metric.int_gauge_vec()));
+    let mut gauges = [catalog::CRL_OK, catalog::CRL_NEXT_UPDATE, catalog::CRL_ENTRIES]
+        .map(|metric| Series::register(&registry, &metric));
     let disk = register(&registry, catalog::CRL_DISK.int_gauge_vec());
-    let mut shown = BTreeMap::new();
     let maintenance = providers.clone().maintain_crls(move |states| {
-        let before = std::mem::replace(&mut shown, series(states));
-        for (position, gauge) in gauges.iter().enumerate() {
-            for gone in before.keys().filter(|labels| !shown.contains_key(*labels)) {
-                gauge.remove_label_values(gone).ok();
-            }
-            for (labels, values) in &shown {
-                gauge.with_label_values(labels).set(values[position].cast_signed());
-            }
-        }
+let shown = series(states);
+for (position, gauge) in gauges.iter_mut().enumerate() {
+gauge.replace(shown.iter().map(|(labels, values)| (labels.clone(), values[position])));
+}
         disk.with_label_values::<&str>(&[]).set(providers.crl_disk_bytes().cast_signed());
         let failing = shown.values().filter(|[ok, ..]| *ok == 0).count();
         let problem = format!(

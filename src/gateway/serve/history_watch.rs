@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use peat_gateway_cluster::Handle;
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
-use peat_gateway_metrics::catalog;
+use peat_gateway_metrics::{Series, catalog};
 use peat_gateway_state::query;
 use prometheus::Registry;
-
-use super::completeness::Series;
 
 /// Interval between checks for new measurements.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -18,28 +17,21 @@ pub(super) async fn watch(registry: Registry, problems: ProblemRegistry, handle:
     let mut bytes = Series::register(&registry, &catalog::HISTORY_BYTES);
     let mut over_limit = Series::register(&registry, &catalog::HISTORY_OVER_LIMIT);
     let mut seen = None;
-    loop {
-        tokio::time::sleep(INTERVAL).await;
+    let refresh = async move || {
         let applied = handle.changes().borrow().applied;
         if seen == Some(applied) {
-            continue;
+            return Ok(());
         }
-        let handle = handle.clone();
-        match tokio::task::spawn_blocking(move || query::history_usages(&handle.local_view())).await
-        {
-            Ok(Ok(all)) => {
-                seen = Some(applied);
-                bytes.replace(all.iter().map(|(org, usage)| ([org.to_string()], usage.bytes)));
-                let flags =
-                    all.iter().map(|(org, usage)| ([org.to_string()], usage.over_limit.into()));
-                over_limit.replace(flags);
-                let count = all.iter().filter(|(_, usage)| usage.over_limit).count();
-                problems.report(ProblemKind::HISTORY, (count > 0).then(|| problem(count)));
-            }
-            Ok(Err(error)) => tracing::debug!(%error, "failed to read history usage; retrying"),
-            Err(error) => tracing::debug!(%error, "failed to read history usage; retrying"),
-        }
-    }
+        let all = handle.query_local(query::history_usages).await?;
+        seen = Some(applied);
+        bytes.replace(all.iter().map(|(org, usage)| ([org.to_string()], usage.bytes)));
+        let flags = all.iter().map(|(org, usage)| ([org.to_string()], usage.over_limit.into()));
+        over_limit.replace(flags);
+        let count = all.iter().filter(|(_, usage)| usage.over_limit).count();
+        problems.report(ProblemKind::HISTORY, (count > 0).then(|| problem(count)));
+        Ok(())
+    };
+    Periodic::new("read history usage", INTERVAL).run(refresh).await;
 }
 
 fn problem(count: usize) -> String {

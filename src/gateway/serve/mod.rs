@@ -50,6 +50,7 @@ use peat_gateway_observer as observer;
 use prometheus::Registry;
 use thiserror::Error;
 use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{error, info};
@@ -160,27 +161,25 @@ where
 
     let registry = Registry::new();
     keyring.register(&registry);
-    let _prefetch =
-        AbortOnDropHandle::new(tokio::spawn(keys::prefetch::run(handle.clone(), keyring.clone())));
-    let report = keys::report::run(handle.clone(), keyring.clone());
-    let _report = AbortOnDropHandle::new(tokio::spawn(report));
+    // Dropping the set aborts its tasks.
+    let mut background = JoinSet::new();
+    background.spawn(keys::prefetch::run(handle.clone(), keyring.clone()));
+    background.spawn(keys::report::run(handle.clone(), keyring.clone()));
     let (draining, http_shutdown) = (CancellationToken::new(), CancellationToken::new());
     let service = http::service(&config, &handle, &keyring);
     let api_settings = http::settings(&config, certificate, &registry, &draining);
     metrics::register(&registry, &handle);
-    let (expiry_registry, expiry_handle) = (registry.clone(), handle.clone());
-    let peer_ca = config.cluster.peer_ca.clone();
-    let _expiry = AbortOnDropHandle::new(tokio::spawn(async move {
-        expiry::watch(&expiry_registry, expiry_handle, peer_ca).await;
-    }));
+    background.spawn(expiry::watch(
+        registry.clone(),
+        handle.clone(),
+        config.cluster.peer_ca.clone(),
+    ));
     let problems = api_settings.notices.clone();
     let proxy_names = config.gateway.trusted_proxy_names.clone();
-    let proxies = api_settings.trusted_proxies.clone().follow(proxy_names, problems.clone());
-    let _proxies = AbortOnDropHandle::new(tokio::spawn(proxies));
-    let _following = stateful_set.clone().map(|set| {
-        let following = set.follow(handle.clone(), problems.clone(), registry.clone());
-        AbortOnDropHandle::new(tokio::spawn(following))
-    });
+    background.spawn(api_settings.trusted_proxies.clone().follow(proxy_names, problems.clone()));
+    if let Some(set) = stateful_set.clone() {
+        background.spawn(set.follow(handle.clone(), problems.clone(), registry.clone()));
+    }
     let backups = backup::start(&config, &handle, &registry);
     let observer = observer(&config, &registry, &service, problems.clone())?;
     let tiles = (config.gateway.ui_tile_url.as_deref(), config.gateway.ui_tile_credit.as_deref());
@@ -188,38 +187,37 @@ where
         .with_map_tiles(tiles.0, tiles.1);
     let _peer_query_handler =
         peer_queries::start(&config, &handle, (&server, &api_settings), &backups, &observer);
-    let completeness = completeness::watch(service.clone(), registry.clone(), problems.clone());
-    let _completeness = AbortOnDropHandle::new(tokio::spawn(completeness));
-    let ports = service.formations.bound_ports().clone().follow();
-    let _ports = AbortOnDropHandle::new(tokio::spawn(ports));
-    let _flow = AbortOnDropHandle::new(tokio::spawn(service.flow.clone().run_sampler()));
+    background.spawn(completeness::watch(service.clone(), registry.clone(), problems.clone()));
+    background.spawn(service.formations.bound_ports().clone().follow());
+    background.spawn(service.flow.clone().run_sampler());
     let stop_flow_history = CancellationToken::new();
     let flow_history =
         service.flow_history.clone().run(data_dir.clone(), stop_flow_history.clone());
     let flow_history = AbortOnDropHandle::new(tokio::spawn(flow_history));
     let reload = Reload::new(&config, &handle, &api_settings);
-    let reload = reload.run(Duration::from_millis(config.gateway.reload_check_ms));
-    let _reload = AbortOnDropHandle::new(tokio::spawn(reload));
+    background.spawn(reload.run(Duration::from_millis(config.gateway.reload_check_ms)));
     let mut http = tokio::spawn(server.serve(listener));
     http::announce_ui(&config);
     let key_check = initialize::watch_key_check(&handle, &keyring, &problems);
     let held_problems = problems.clone();
-    let sink_watch = sink_watch::watch(registry.clone(), problems.clone(), handle.clone());
-    let _sink_watch = AbortOnDropHandle::new(tokio::spawn(sink_watch));
-    let token_watch = token_watch::watch(registry.clone(), handle.clone());
-    let _token_watch = AbortOnDropHandle::new(tokio::spawn(token_watch));
-    let crl_watch = crl_watch::watch(service.providers.clone(), registry.clone(), problems.clone());
-    let _crl_watch = AbortOnDropHandle::new(tokio::spawn(crl_watch));
+    background.spawn(sink_watch::watch(registry.clone(), problems.clone(), handle.clone()));
+    background.spawn(token_watch::watch(registry.clone(), handle.clone()));
+    background.spawn(crl_watch::watch(
+        service.providers.clone(),
+        registry.clone(),
+        problems.clone(),
+    ));
     let providers = service.providers.clone();
-    let probes =
-        provider_watch::watch(providers, registry.clone(), problems.clone(), handle.clone());
-    let _probes = AbortOnDropHandle::new(tokio::spawn(probes));
-    let history_watch = history_watch::watch(registry.clone(), problems.clone(), handle.clone());
-    let _history_watch = AbortOnDropHandle::new(tokio::spawn(history_watch));
+    background.spawn(provider_watch::watch(
+        providers,
+        registry.clone(),
+        problems.clone(),
+        handle.clone(),
+    ));
+    background.spawn(history_watch::watch(registry.clone(), problems.clone(), handle.clone()));
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
     let tasks = leader_tasks::LeaderTasks::new(&config, &service, &problems, &registry);
-    let _ingress_monitor =
-        AbortOnDropHandle::new(tokio::spawn(tasks.clone().monitor(handle.clone())));
+    background.spawn(tasks.clone().monitor(handle.clone()));
     let providers = service.providers.clone();
     let leadership = Leadership {
         handle: handle.clone(),

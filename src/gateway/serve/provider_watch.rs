@@ -2,20 +2,21 @@
 //! `/health` is public, so it names only the platform's providers, which the sign-in page lists too.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::providers::Providers;
 use peat_gateway_control::{Error, Kind};
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::Provider;
 use peat_gateway_state::{ReadError, Reader, query};
-use prometheus::Registry;
-use tokio::time::{Instant, MissedTickBehavior};
+use prometheus::{IntGaugeVec, Registry};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 /// Interval between scans for providers that are new, changed or due.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -95,6 +96,25 @@ impl Probed {
 
 type Known = BTreeMap<ScopedId, Probed>;
 
+/// The results of all probes, and where they are published.
+struct Results {
+    known: Known,
+    up: IntGaugeVec,
+    failing: IntGaugeVec,
+    problems: ProblemRegistry,
+}
+
+impl Results {
+    fn publish(&self) {
+        let failures =
+            self.known.iter().filter_map(|(name, probed)| Some((name, probed.result?.err()?)));
+        let failures: Vec<_> = failures.collect();
+        let count = failures.len().try_into().unwrap_or(i64::MAX);
+        self.failing.with_label_values::<&str>(&[]).set(count);
+        self.problems.report(ProblemKind::IDENTITY_PROVIDERS, problem(&failures));
+    }
+}
+
 /// Runs for as long as it is polled.
 pub(super) async fn watch(
     providers: Providers,
@@ -102,51 +122,43 @@ pub(super) async fn watch(
     problems: ProblemRegistry,
     handle: Handle,
 ) {
-    let up = register(&registry, catalog::IDP_UP.int_gauge_vec());
-    let failing = register(&registry, catalog::IDPS_FAILING.int_gauge_vec());
-    let (mut known, mut in_flight) = (Known::new(), FuturesUnordered::new());
-    let mut scans = tokio::time::interval(SCAN_INTERVAL);
-    scans.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            Some((name, revision, result)) = in_flight.next() => {
-                if let Some(probed) = known.get_mut(&name).filter(|probed| probed.revision == revision) {
-                    probed.record(&name, result);
-                    if let Some(result) = probed.result {
-                        up.with_label_values(&labels(&name)).set(result.is_ok().into());
-                    }
-                }
-            }
-            _ = scans.tick() => {
-                let handle = handle.clone();
-                let records = match tokio::task::spawn_blocking(move || read(&handle.local_view())).await {
-                    Ok(Ok(records)) => records,
-                    Ok(Err(error)) => {
-                        tracing::warn!(%error, "failed to list the identity providers to probe; retrying");
-                        continue;
-                    }
-                    // The runtime is shutting down.
-                    Err(_) => return,
-                };
-                let names: BTreeSet<_> = records.iter().map(|record| &record.name).collect();
-                for (gone, _) in known.extract_if(.., |name, _| !names.contains(name)) {
-                    up.remove_label_values(&labels(&gone)).ok();
-                }
-                for record in take_due(&mut known, records, in_flight.len()) {
-                    in_flight.push(probe(&providers, record));
-                }
-            }
+    let results = Arc::new(Mutex::new(Results {
+        known: Known::new(),
+        up: register(&registry, catalog::IDP_UP.int_gauge_vec()),
+        failing: register(&registry, catalog::IDPS_FAILING.int_gauge_vec()),
+        problems,
+    }));
+    // Probes outlive the scan that starts them, so that a slow provider doesn't delay the others.
+    let mut in_flight = JoinSet::new();
+    let scan = async move || {
+        let records = handle.query_local(read).await?;
+        while in_flight.try_join_next().is_some() {}
+        let current = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
+        let names: BTreeSet<_> = records.iter().map(|record| &record.name).collect();
+        for (gone, _) in current.known.extract_if(.., |name, _| !names.contains(name)) {
+            current.up.remove_label_values(&labels(&gone)).ok();
         }
-        let failures =
-            known.iter().filter_map(|(name, probed)| Some((name, probed.result?.err()?)));
-        let failures: Vec<_> = failures.collect();
-        failing.with_label_values::<&str>(&[]).set(failures.len().try_into().unwrap_or(i64::MAX));
-        problems.report(ProblemKind::IDENTITY_PROVIDERS, problem(&failures));
-    }
+        for record in take_due(&mut current.known, records, in_flight.len()) {
+            in_flight.spawn(probe(providers.clone(), record, results.clone()));
+        }
+        current.publish();
+        Ok(())
+    };
+    Periodic::new("list the identity providers to probe", SCAN_INTERVAL).run(scan).await;
 }
 
-async fn probe(providers: &Providers, record: Provider) -> (ScopedId, u64, Result<(), Error>) {
-    (record.name.clone(), record.stamp.revision, Box::pin(providers.probe(record)).await)
+async fn probe(providers: Providers, record: Provider, results: Arc<Mutex<Results>>) {
+    let (name, revision) = (record.name.clone(), record.stamp.revision);
+    let result = Box::pin(providers.probe(record)).await;
+    let results = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(probed) = results.known.get_mut(&name).filter(|probed| probed.revision == revision)
+    {
+        probed.record(&name, result);
+        if let Some(result) = probed.result {
+            results.up.with_label_values(&labels(&name)).set(result.is_ok().into());
+        }
+        results.publish();
+    }
 }
 
 fn labels(name: &ScopedId) -> [&str; 2] {

@@ -5,13 +5,12 @@ use std::time::Duration;
 use peat_gateway_cdc::SinkState;
 use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
-use peat_gateway_metrics::catalog;
+use peat_gateway_metrics::{Series, catalog};
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
 use prometheus::Registry;
-
-use super::completeness::Series;
 
 /// Interval between sink state checks.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -38,42 +37,35 @@ pub(super) async fn watch(registry: Registry, problems: ProblemRegistry, handle:
     let mut behind = Series::register(&registry, &catalog::SINK_BEHIND_EVENTS);
     let mut letters = Series::register(&registry, &catalog::SINK_DEAD_LETTERS);
     let ids = |sink: &Sink| [sink.org_id.as_str(), sink.sink_id.as_str()].map(str::to_owned);
-    loop {
-        let handle = handle.clone();
-        match tokio::task::spawn_blocking(move || read(&handle.local_view())).await {
-            Ok(Ok(sinks)) => {
-                names.replace(sinks.iter().map(|(sink, ..)| {
-                    let [org, id] = ids(sink);
-                    let name = sink.name.as_ref().unwrap_or(&id).clone();
-                    ([org, id, name, sink.sink_type.name().to_owned()], 1)
-                }));
-                states.replace(sinks.iter().map(|(sink, cursor, ..)| {
-                    let [org, id] = ids(sink);
-                    ([org, id, SinkState::of(sink, cursor).as_str().to_owned()], 1)
-                }));
-                totals.replace(STATES.into_iter().map(|state| {
-                    let found = sinks
-                        .iter()
-                        .filter(|(sink, cursor, ..)| SinkState::of(sink, cursor) == state);
-                    ([state.as_str().to_owned()], found.count() as u64)
-                }));
-                behind.replace(
-                    sinks.iter().map(|(sink, cursor, head, _)| (ids(sink), cursor.lag(*head))),
-                );
-                letters.replace(sinks.iter().map(|(sink, cursor, ..)| {
-                    (ids(sink), cursor.letters.unwrap_or_default().letters)
-                }));
-                let states = sinks
-                    .iter()
-                    .map(|(sink, cursor, _, warns)| (SinkState::of(sink, cursor), cursor, *warns));
-                problems.report(ProblemKind::SINKS, problem(states, unix_ms()));
-            }
-            Ok(Err(error)) => tracing::warn!(%error, "failed to read sink states"),
-            // The runtime is shutting down.
-            Err(_) => return,
-        }
-        tokio::time::sleep(INTERVAL).await;
-    }
+    let refresh = async move || {
+        let sinks = handle.query_local(read).await?;
+        names.replace(sinks.iter().map(|(sink, ..)| {
+            let [org, id] = ids(sink);
+            let name = sink.name.as_ref().unwrap_or(&id).clone();
+            ([org, id, name, sink.sink_type.name().to_owned()], 1)
+        }));
+        states.replace(sinks.iter().map(|(sink, cursor, ..)| {
+            let [org, id] = ids(sink);
+            ([org, id, SinkState::of(sink, cursor).as_str().to_owned()], 1)
+        }));
+        totals.replace(STATES.into_iter().map(|state| {
+            let found =
+                sinks.iter().filter(|(sink, cursor, ..)| SinkState::of(sink, cursor) == state);
+            ([state.as_str().to_owned()], found.count() as u64)
+        }));
+        behind.replace(sinks.iter().map(|(sink, cursor, head, _)| (ids(sink), cursor.lag(*head))));
+        letters.replace(
+            sinks
+                .iter()
+                .map(|(sink, cursor, ..)| (ids(sink), cursor.letters.unwrap_or_default().letters)),
+        );
+        let states = sinks
+            .iter()
+            .map(|(sink, cursor, _, warns)| (SinkState::of(sink, cursor), cursor, *warns));
+        problems.report(ProblemKind::SINKS, problem(states, unix_ms()));
+        Ok(())
+    };
+    Periodic::new("read sink states", INTERVAL).run(refresh).await;
 }
 
 fn read(view: &dyn Reader) -> Result<Vec<SinkSample>, ReadError> {

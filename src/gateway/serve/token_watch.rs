@@ -1,16 +1,15 @@
 //! Publishes when API and SCIM tokens expire in every node's metrics.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
-use peat_gateway_metrics::{catalog, register};
+use peat_gateway_host::periodic::Periodic;
+use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{ApiToken, Directory};
 use peat_gateway_state::{ReadError, Reader, query};
 use prometheus::Registry;
-
-use super::completeness::Series;
 
 /// Tokens that expire within this time (14 days) are counted.
 const WARNING_PERIOD_MS: u64 = 14 * 86_400_000;
@@ -27,22 +26,17 @@ const INTERVAL_FACTOR: u32 = 100;
 pub(super) async fn watch(registry: Registry, handle: Handle) {
     let mut expiries = Series::register(&registry, &catalog::TOKEN_EXPIRY);
     let expiring = register(&registry, catalog::TOKENS_EXPIRING.int_gauge());
-    loop {
-        let (handle, started, now) = (handle.clone(), Instant::now(), unix_ms());
-        match tokio::task::spawn_blocking(move || unexpired(&handle.local_view(), now)).await {
-            Ok(Ok(tokens)) => {
-                let count = tokens.partition_point(|(until, _)| *until < now + WARNING_PERIOD_MS);
-                expiring.set(i64::try_from(count).unwrap_or(i64::MAX));
-                let first = tokens.into_iter().take(SERIES_MAX);
-                expiries.replace(first.map(|(until, labels)| (labels, until / 1000)));
-            }
-            Ok(Err(error)) => tracing::warn!(%error, "failed to read token expiration times"),
-            // The runtime is shutting down.
-            Err(_) => return,
-        }
-        let interval = started.elapsed() * INTERVAL_FACTOR;
-        tokio::time::sleep(interval.clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
-    }
+    let refresh = async move || {
+        let now = unix_ms();
+        let tokens = handle.query_local(move |view| unexpired(view, now)).await?;
+        let count = tokens.partition_point(|(until, _)| *until < now + WARNING_PERIOD_MS);
+        expiring.set(i64::try_from(count).unwrap_or(i64::MAX));
+        let first = tokens.into_iter().take(SERIES_MAX);
+        expiries.replace(first.map(|(until, labels)| (labels, until / 1000)));
+        Ok(())
+    };
+    let schedule = Periodic::new("read token expiration times", INTERVAL_MIN);
+    schedule.throttled(INTERVAL_FACTOR, INTERVAL_MAX).run(refresh).await;
 }
 
 /// Returns each unexpired token's expiration in Unix ms and its labels, ordered by expiration.

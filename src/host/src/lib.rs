@@ -11,6 +11,7 @@ pub mod notices;
 pub mod open_files;
 pub mod parent;
 pub mod pem;
+pub mod periodic;
 pub mod private_file;
 pub mod problems;
 pub mod saved_text;

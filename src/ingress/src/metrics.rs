@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use peat_gateway_cluster::Handle;
 use peat_gateway_control::ingress::connection_problem;
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::ids::OrgId;
@@ -43,18 +44,15 @@ impl Metrics {
         }
     }
 
-    pub(crate) async fn monitor(&self, handle: Handle, problems: ProblemRegistry) {
+    pub(crate) async fn monitor(self, handle: Handle, problems: ProblemRegistry) {
         let (mut seen, mut down_since) = (None, None);
         let mut known: Vec<OrgId> = Vec::new();
-        loop {
-            tokio::time::sleep(INTERVAL).await;
+        let refresh = async move || {
             let applied = Some(handle.changes().borrow().applied);
             if seen == applied && down_since.is_none() {
-                continue;
+                return Ok(());
             }
-            let handle = handle.clone();
-            let reading = tokio::task::spawn_blocking(move || summarize(&handle.local_view()));
-            let Ok(Ok(Summary { is_up, organizations })) = reading.await else { continue };
+            let Summary { is_up, organizations } = handle.query_local(summarize).await?;
             seen = applied;
             self.up.set(is_up.into());
             down_since = (!is_up).then(|| down_since.unwrap_or_else(Instant::now));
@@ -92,7 +90,9 @@ impl Metrics {
             );
             problems
                 .report(ProblemKind::INGRESS_DEAD_LETTERS, (dead_letters > 0).then_some(failed));
-        }
+            Ok(())
+        };
+        Periodic::new("read the state of the ingress", INTERVAL).run(refresh).await;
     }
 }
 

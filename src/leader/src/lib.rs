@@ -40,9 +40,7 @@ impl LeaderWork {
         &self,
         read: impl FnOnce(&dyn Reader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, ReadError> {
-        let handle = self.handle.clone();
-        let reading = tokio::task::spawn_blocking(move || read(&handle.local_view()));
-        reading.await.map_err(|error| ReadError::Store { space: "wanted", source: error.into() })?
+        self.handle.query_local(read).await
     }
 
     /// Proposes a command on behalf of a leader task.

@@ -5,6 +5,7 @@
 //! Series with the label [`ORG`] identify a tenant, and are exported only to callers that may read them.
 
 pub mod catalog;
+mod series;
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{MetricFamily, MetricType};
@@ -12,6 +13,8 @@ use prometheus::{
     Counter, Gauge, GaugeVec, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
     IntGaugeVec, Opts, Registry,
 };
+
+pub use series::Series;
 
 /// The label that names an organization. It is empty for a resource of the platform.
 pub const ORG: &str = "org";

@@ -1,8 +1,9 @@
 //! Leader task that advances running jobs. Each step starts from the replicated state, so a new leader needs no
 //! handover.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_leader::LeaderWork;
 use peat_gateway_state::command::ReportJob;
 use peat_gateway_state::query::{self, AuditFault};
@@ -22,13 +23,10 @@ const VERIFY_STEP_ENTRIES: u64 = 100_000;
 impl Jobs {
     /// Advances jobs indefinitely. Cancel-safe.
     pub async fn run(&self, work: &LeaderWork) {
-        loop {
-            let began = Instant::now();
-            if let Err(error) = self.advance(work).await {
-                tracing::warn!(?error, "failed to advance running jobs; retrying");
-            }
-            tokio::time::sleep(ROUND_INTERVAL.max(began.elapsed())).await;
-        }
+        let (jobs, work) = (self.clone(), work.clone());
+        let schedule =
+            Periodic::new("advance running jobs", ROUND_INTERVAL).throttled(1, Duration::MAX);
+        schedule.run(async move || Ok(jobs.advance(&work).await?)).await;
     }
 
     async fn advance(&self, work: &LeaderWork) -> Result<(), Error> {

@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use peat_gateway_host::clock::unix_ms;
+use peat_gateway_host::periodic::Periodic;
 use peat_gateway_identity::certificate::{Checker, CrlBudget, CrlStatus, CrlStore, ImportedCrl};
 use peat_gateway_state::ids::{OrgId, ScopedId};
 use peat_gateway_state::query;
@@ -120,35 +121,31 @@ impl Providers {
     /// Downloads, copies and deletes this node's CRLs for as long as it is polled, and reports their state.
     pub async fn maintain_crls(self, mut report: impl FnMut(Vec<ProviderCrls>)) {
         let mut exchanges: HashMap<String, AbortOnDropHandle<()>> = HashMap::new();
-        loop {
-            let providers =
-                async { self.certificate_providers(self.store.read_local().await?).await };
-            if let Ok(providers) = providers.await {
-                exchanges.retain(|_, exchange| !exchange.is_finished());
-                let mut states = Vec::new();
-                for provider in &providers {
-                    let record = &provider.described.record;
-                    let checker = self.certificate_checker(provider).await;
-                    if record.enabled {
-                        let statuses = checker.map(|checker| {
-                            checker.refresh_crls(unix_ms());
-                            checker.crl_statuses(unix_ms())
-                        });
-                        states.push((record.name.clone(), statuses));
-                    }
-                    exchanges.entry(store_key(record)).or_insert_with(|| {
-                        AbortOnDropHandle::new(tokio::spawn(
-                            self.clone().exchange(provider.clone()),
-                        ))
+        let maintain = async move || {
+            let providers = self.certificate_providers(self.store.read_local().await?).await?;
+            exchanges.retain(|_, exchange| !exchange.is_finished());
+            let mut states = Vec::new();
+            for provider in &providers {
+                let record = &provider.described.record;
+                let checker = self.certificate_checker(provider).await;
+                if record.enabled {
+                    let statuses = checker.map(|checker| {
+                        checker.refresh_crls(unix_ms());
+                        checker.crl_statuses(unix_ms())
                     });
+                    states.push((record.name.clone(), statuses));
                 }
-                report(states);
-                if let Err(error) = self.delete_unused_crls(&providers).await {
-                    tracing::debug!(%error, "failed to delete unused CRLs; retrying");
-                }
+                exchanges.entry(store_key(record)).or_insert_with(|| {
+                    AbortOnDropHandle::new(tokio::spawn(self.clone().exchange(provider.clone())))
+                });
             }
-            tokio::time::sleep(MAINTENANCE_INTERVAL).await;
-        }
+            report(states);
+            if let Err(error) = self.delete_unused_crls(&providers).await {
+                tracing::debug!(%error, "failed to delete unused CRLs; retrying");
+            }
+            Ok(())
+        };
+        Periodic::new("maintain CRLs", MAINTENANCE_INTERVAL).run(maintain).await;
     }
 
     /// Deletes what no provider refers to. The local state may be behind, so a linearizable read confirms it.
