@@ -9,11 +9,7 @@
 //! ```
 
 mod check;
-mod completeness;
-mod crl_watch;
-mod expiry;
 mod held;
-mod history_watch;
 mod http;
 mod initialize;
 mod keyring;
@@ -25,11 +21,9 @@ mod metrics;
 mod open_files;
 mod peer_queries;
 mod process_metrics;
-mod provider_watch;
 mod reload;
-mod sink_watch;
 mod stop;
-mod token_watch;
+mod watch;
 
 use std::time::Duration;
 
@@ -169,11 +163,6 @@ where
     let service = http::service(&config, &handle, &keyring);
     let api_settings = http::settings(&config, certificate, &registry, &draining);
     metrics::register(&registry, &handle);
-    background.spawn(expiry::watch(
-        registry.clone(),
-        handle.clone(),
-        config.cluster.peer_ca.clone(),
-    ));
     let problems = api_settings.notices.clone();
     let proxy_names = config.gateway.trusted_proxy_names.clone();
     background.spawn(api_settings.trusted_proxies.clone().follow(proxy_names, problems.clone()));
@@ -187,7 +176,6 @@ where
         .with_map_tiles(tiles.0, tiles.1);
     let _peer_query_handler =
         peer_queries::start(&config, &handle, (&server, &api_settings), &backups, &observer);
-    background.spawn(completeness::watch(service.clone(), registry.clone(), problems.clone()));
     background.spawn(service.formations.bound_ports().clone().follow());
     background.spawn(service.flow.clone().run_sampler());
     let stop_flow_history = CancellationToken::new();
@@ -200,21 +188,15 @@ where
     http::announce_ui(&config);
     let key_check = initialize::watch_key_check(&handle, &keyring, &problems);
     let held_problems = problems.clone();
-    background.spawn(sink_watch::watch(registry.clone(), problems.clone(), handle.clone()));
-    background.spawn(token_watch::watch(registry.clone(), handle.clone()));
-    background.spawn(crl_watch::watch(
-        service.providers.clone(),
-        registry.clone(),
-        problems.clone(),
-    ));
-    let providers = service.providers.clone();
-    background.spawn(provider_watch::watch(
-        providers,
-        registry.clone(),
-        problems.clone(),
-        handle.clone(),
-    ));
-    background.spawn(history_watch::watch(registry.clone(), problems.clone(), handle.clone()));
+    let watched = watch::Context {
+        handle: handle.clone(),
+        completeness: service.completeness.clone(),
+        providers: service.providers.clone(),
+        peer_ca: config.cluster.peer_ca.clone(),
+        registry: registry.clone(),
+        problems: problems.clone(),
+    };
+    watch::spawn(&mut background, &watched);
     let (sink_settings, sink_registry) = (sink_settings(&config), registry.clone());
     let tasks = leader_tasks::LeaderTasks::new(&config, &service, &problems, &registry);
     background.spawn(tasks.clone().monitor(handle.clone()));

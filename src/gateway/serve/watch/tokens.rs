@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_metrics::{Series, catalog, register};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{ApiToken, Directory};
 use peat_gateway_state::{ReadError, Reader, query};
-use prometheus::Registry;
+
+use super::Context;
 
 /// Tokens that expire within this time (14 days) are counted.
 const WARNING_PERIOD_MS: u64 = 14 * 86_400_000;
@@ -23,7 +23,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(60);
 const INTERVAL_FACTOR: u32 = 100;
 
 /// Keeps the metrics up to date for as long as it is polled.
-pub(super) async fn watch(registry: Registry, handle: Handle) {
+pub(super) async fn watch(Context { registry, handle, .. }: Context) {
     let mut expiries = Series::register(&registry, &catalog::TOKEN_EXPIRY);
     let expiring = register(&registry, catalog::TOKENS_EXPIRING.int_gauge());
     let refresh = async move || {

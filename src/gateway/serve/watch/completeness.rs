@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use peat_gateway_control::Service;
 use peat_gateway_control::completeness::{CompletenessStatus, FormationCompleteness, GapReason};
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::ProblemKind;
 use peat_gateway_metrics::{Series, catalog};
-use prometheus::Registry;
+
+use super::Context;
 
 /// Interval between polls of the leader.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -18,13 +18,13 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const UNKNOWN_GRACE: Duration = Duration::from_secs(10);
 
 /// Keeps the service's cache, the metrics and the problem up to date for as long as it is polled.
-pub(super) async fn watch(service: Service, registry: Registry, problems: ProblemRegistry) {
+pub(super) async fn watch(Context { completeness, registry, problems, .. }: Context) {
     let mut totals = Series::register(&registry, &catalog::MESH_COMPLETENESS);
     let mut statuses = Series::register(&registry, &catalog::FORMATION_COMPLETENESS);
     let mut gaps = Series::register(&registry, &catalog::FORMATION_GAPS);
     let mut last_known = Instant::now();
     let refresh = async move || {
-        let all = service.completeness.refresh().await?;
+        let all = completeness.refresh().await?;
         let labels = |one: &FormationCompleteness, last: &str| {
             [one.org_id.clone(), one.app_id.clone(), last.to_owned()]
         };

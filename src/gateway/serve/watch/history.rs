@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use peat_gateway_cluster::Handle;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::ProblemKind;
 use peat_gateway_metrics::{Series, catalog};
 use peat_gateway_state::query;
-use prometheus::Registry;
+
+use super::Context;
 
 /// Interval between checks for new measurements.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keeps the metrics and the problem up to date for as long as it is polled.
-pub(super) async fn watch(registry: Registry, problems: ProblemRegistry, handle: Handle) {
+pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
     let mut bytes = Series::register(&registry, &catalog::HISTORY_BYTES);
     let mut over_limit = Series::register(&registry, &catalog::HISTORY_OVER_LIMIT);
     let mut seen = None;

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use peat_gateway_cdc::SinkState;
-use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::periodic::Periodic;
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_host::problems::ProblemKind;
 use peat_gateway_metrics::{Series, catalog};
 use peat_gateway_state::record::{Cursor, Sink};
 use peat_gateway_state::{ReadError, Reader, query};
-use prometheus::Registry;
+
+use super::Context;
 
 /// Interval between sink state checks.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -30,7 +30,7 @@ const STATES: [SinkState; 6] = [
 type SinkSample = (Sink, Cursor, u64, bool);
 
 /// Keeps metrics and problems up to date for as long as it is polled.
-pub(super) async fn watch(registry: Registry, problems: ProblemRegistry, handle: Handle) {
+pub(super) async fn watch(Context { registry, problems, handle, .. }: Context) {
     let mut names = Series::register(&registry, &catalog::SINK_INFO);
     let mut states = Series::register(&registry, &catalog::SINK_STATE);
     let mut totals = Series::register(&registry, &catalog::SINKS_BY_STATE);

@@ -1,16 +1,16 @@
 //! Publishes the expiration of device certificates and of the peer CA bundle in the metrics.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-use peat_gateway_cluster::Handle;
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_host::pem;
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::query;
-use prometheus::Registry;
 use tokio::task::spawn_blocking;
+
+use super::Context;
 
 /// Certificates that expire within this time (7 days) are counted.
 const WARNING_PERIOD_MS: u64 = 7 * 86_400_000;
@@ -18,7 +18,7 @@ const WARNING_PERIOD_MS: u64 = 7 * 86_400_000;
 const INTERVAL: Duration = Duration::from_secs(60);
 
 /// Counts expiring certificates in this node's applied state and reads the CA bundle, until dropped.
-pub(super) async fn watch(registry: Registry, handle: Handle, peer_ca: Option<PathBuf>) {
+pub(super) async fn watch(Context { registry, handle, peer_ca, .. }: Context) {
     let gauge = register(&registry, catalog::CERTIFICATES_EXPIRING.int_gauge());
     let ca_expiry = register(&registry, catalog::PEER_CA_EXPIRY.int_gauge());
     let refresh = async move || {

@@ -3,16 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use peat_gateway_control::providers::{ProviderCrls, Providers};
-use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
+use peat_gateway_control::providers::ProviderCrls;
+use peat_gateway_host::problems::ProblemKind;
 use peat_gateway_metrics::{Series, catalog, register};
-use prometheus::Registry;
+
+use super::Context;
 
 /// The values of a CRL's gauges: whether it is usable, its `nextUpdate`, and its number of entries.
 type Values = [u64; 3];
 
 /// Runs for as long as it is polled.
-pub(super) async fn watch(providers: Providers, registry: Registry, problems: ProblemRegistry) {
+pub(super) async fn watch(Context { providers, registry, problems, .. }: Context) {
     let mut gauges = [catalog::CRL_OK, catalog::CRL_NEXT_UPDATE, catalog::CRL_ENTRIES]
         .map(|metric| Series::register(&registry, &metric));
     let disk = register(&registry, catalog::CRL_DISK.int_gauge_vec());

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use peat_gateway_cluster::Handle;
 use peat_gateway_control::providers::Providers;
 use peat_gateway_control::{Error, Kind};
 use peat_gateway_host::periodic::Periodic;
@@ -14,9 +13,11 @@ use peat_gateway_metrics::{catalog, register};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::Provider;
 use peat_gateway_state::{ReadError, Reader, query};
-use prometheus::{IntGaugeVec, Registry};
+use prometheus::IntGaugeVec;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+
+use super::Context;
 
 /// Interval between scans for providers that are new, changed or due.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
@@ -116,12 +117,7 @@ impl Results {
 }
 
 /// Runs for as long as it is polled.
-pub(super) async fn watch(
-    providers: Providers,
-    registry: Registry,
-    problems: ProblemRegistry,
-    handle: Handle,
-) {
+pub(super) async fn watch(Context { providers, registry, problems, handle, .. }: Context) {
     let results = Arc::new(Mutex::new(Results {
         known: Known::new(),
         up: register(&registry, catalog::IDP_UP.int_gauge_vec()),
@@ -165,7 +161,7 @@ fn labels(name: &ScopedId) -> [&str; 2] {
     [name.org.as_ref().map_or("", |org| org.as_str()), &name.id]
 }
 
-/// Returns the enabled providers that have a server to probe. `crl_watch` covers certificate providers.
+/// Returns the enabled providers that have a server to probe. `crls` covers certificate providers.
 fn read(view: &dyn Reader) -> Result<Vec<Provider>, ReadError> {
     let (mut found, mut after) = (Vec::new(), None);
     loop {
