@@ -21,7 +21,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
-use super::lane::{Attempt, remaining_ms};
+use super::attempt::Attempt;
+use super::lane::remaining_ms;
 use super::spans;
 use crate::node::core::Raft;
 use crate::request::Committed;

@@ -23,6 +23,7 @@ use peat_gateway_trace::{Span, SpanKind};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::attempt::Attempt;
 use super::spans;
 use crate::node::core::Raft;
 use crate::node::core::clocks::Clocks;
@@ -37,21 +38,6 @@ pub(crate) const LANE_COMMANDS_MAX: usize = 16_384;
 const QUORUM_WAIT_MAX: Duration = Duration::from_millis(100);
 /// Maximum number of commands that share one timestamp.
 const STAMP_BATCH: usize = 512;
-
-/// The result of one attempt to propose a command at a leader.
-#[derive(Debug)]
-pub(crate) enum Attempt {
-    /// The command was committed, and the state machine executed or rejected it.
-    Decided(Committed),
-    /// No effect: the node isn't the leader. Contains the leader that the node knows of.
-    NotLeader(Option<u64>),
-    /// No effect: disks are nearly full.
-    NoSpace(String),
-    /// No effect, for another reason.
-    Unavailable(String),
-    /// The command may have been committed.
-    Unknown(String),
-}
 
 struct Waiting {
     envelope: Bytes,

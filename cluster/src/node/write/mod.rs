@@ -1,6 +1,7 @@
 //! Proposes writes. An admitted write gets a permit from `fairness`, and then goes to the local
 //! `lane` or through `forward` to the leader.
 
+mod attempt;
 pub(crate) mod fairness;
 pub(super) mod forward;
 mod group_commit;
@@ -29,10 +30,11 @@ use crate::config::WriteLimits;
 use crate::error::ProposeError;
 use crate::health::AlarmCode;
 use crate::request::Committed;
+use attempt::Attempt;
 use fairness::{FairPermits, WriteCounts, organization};
 use forward::Forwarder;
 use group_commit::GroupCommits;
-use lane::{Attempt, ProposalLane};
+use lane::ProposalLane;
 
 /// Maximum number of in-flight leader work proposals. These permits are separate, so that clients can't
 /// starve leader work.

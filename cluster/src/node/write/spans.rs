@@ -3,7 +3,7 @@
 use openraft::raft::ClientWriteResult;
 use peat_gateway_trace::{self as trace, Span, SpanKind};
 
-use super::lane::Attempt;
+use super::attempt::Attempt;
 use crate::raft::TypeConfig;
 
 /// Ends the span of an attempt on the leader, or of its forwarding.

@@ -6,7 +6,9 @@ use super::overlay::Overlay;
 use super::work::{Entry, truncated};
 use crate::audit::{chain_name, chain_target, entry_hash};
 use crate::codec;
-use crate::command::{Actor, Command, Origin, RuleChange, SeekTarget};
+use crate::command::{
+    Actor, ChangeIngress, Command, IngressChange, Origin, RuleChange, SeekTarget,
+};
 use crate::ids::{AppId, Hash32, OrgId, TokenId};
 use crate::keys;
 use crate::query;
@@ -156,7 +158,7 @@ impl Subject {
                 (Action::ChangeForwarding, c.org_id.clone(), chain_target(c.org_id.as_ref()))
             }
             Command::ChangeIngress(c) => {
-                let (action, target) = super::ingress::audit_subject(c);
+                let (action, target) = ingress_subject(c);
                 (action, Some(c.org_id.clone()), target)
             }
             Command::StartJob(c) => jobs(c.owner()),
@@ -314,5 +316,22 @@ fn bounded(actor: &Actor) -> Actor {
         source: truncated(&actor.source).to_owned(),
         request_id: truncated(&actor.request_id).to_owned(),
         method: actor.method.as_deref().map(|method| truncated(method).to_owned()),
+    }
+}
+
+/// Returns the action and target of a request's audit entry.
+fn ingress_subject(command: &ChangeIngress) -> (AuditAction, String) {
+    let org = &command.org_id;
+    let selected = |id: &Option<u64>| id.map_or_else(|| "*".to_owned(), |id| id.to_string());
+    match &command.change {
+        IngressChange::Replay(id) => {
+            (AuditAction::ReplayCommands, format!("ingress/{org}/{}", selected(id)))
+        }
+        IngressChange::Discard(id) => {
+            (AuditAction::DiscardCommands, format!("ingress/{org}/{}", selected(id)))
+        }
+        IngressChange::RefreshProviders(id) => {
+            (AuditAction::RefreshProviders, format!("idp/{org}/{}", id.as_deref().unwrap_or("*")))
+        }
     }
 }

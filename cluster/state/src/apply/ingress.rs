@@ -188,20 +188,3 @@ pub(super) fn change(
     work.effects.letters = true;
     Ok(Outcome::Letters(count))
 }
-
-/// Returns the action and target of a request's audit entry.
-pub(super) fn audit_subject(command: &ChangeIngress) -> (AuditAction, String) {
-    let org = &command.org_id;
-    let selected = |id: &Option<u64>| id.map_or_else(|| "*".to_owned(), |id| id.to_string());
-    match &command.change {
-        IngressChange::Replay(id) => {
-            (AuditAction::ReplayCommands, format!("ingress/{org}/{}", selected(id)))
-        }
-        IngressChange::Discard(id) => {
-            (AuditAction::DiscardCommands, format!("ingress/{org}/{}", selected(id)))
-        }
-        IngressChange::RefreshProviders(id) => {
-            (AuditAction::RefreshProviders, format!("idp/{org}/{}", id.as_deref().unwrap_or("*")))
-        }
-    }
-}

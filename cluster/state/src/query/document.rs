@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::history::{document_base, scan_rows};
 use super::{corrupt, decode, formations, node_of_key, record, revocation, scan_records};
 use crate::ids::{AppId, DocumentKey, Hash32, OrgId, PublicKey};
 use crate::keys;
@@ -134,27 +133,6 @@ pub fn documents_changed_after(
         }
     }
     Ok(found)
-}
-
-/// Returns all bytes of a document, or `None` if it doesn't exist. A deleted document has no bytes.
-///
-/// The cost grows with the retained history. To load the current state, use [`super::document_state`].
-pub fn document_content(
-    reader: &dyn Reader,
-    org: &OrgId,
-    app: &AppId,
-    document: &DocumentKey,
-) -> Result<Option<DocumentContent>, ReadError> {
-    let Some(head) = self::document(reader, org, app, document)? else {
-        return Ok(None);
-    };
-    let base = document_base(reader, org, app, document)?;
-    let mut changes = Vec::new();
-    scan_rows(reader, (org, app), document, (head.base_sequence, 0), &mut |_, change| {
-        changes.push(change);
-        true
-    })?;
-    Ok(Some(DocumentContent { document: head, base, changes }))
 }
 
 /// Whether a change to this document is committed, even if it has since been compacted or replaced.

@@ -126,7 +126,7 @@ pub fn scan_change_index(
 }
 
 /// Visits the stored events from `from`. Rows up to `base_sequence` belong to a replaced history.
-pub(super) fn scan_rows(
+fn scan_rows(
     reader: &dyn Reader,
     (org, app): (&OrgId, &AppId),
     document: &DocumentKey,
@@ -176,4 +176,25 @@ fn joined_parts(
         true
     })?;
     Ok(joined)
+}
+
+/// Returns all bytes of a document, or `None` if it doesn't exist. A deleted document has no bytes.
+///
+/// The cost grows with the retained history. To load the current state, use [`super::document_state`].
+pub fn document_content(
+    reader: &dyn Reader,
+    org: &OrgId,
+    app: &AppId,
+    document: &DocumentKey,
+) -> Result<Option<DocumentContent>, ReadError> {
+    let Some(head) = super::document(reader, org, app, document)? else {
+        return Ok(None);
+    };
+    let base = document_base(reader, org, app, document)?;
+    let mut changes = Vec::new();
+    scan_rows(reader, (org, app), document, (head.base_sequence, 0), &mut |_, change| {
+        changes.push(change);
+        true
+    })?;
+    Ok(Some(DocumentContent { document: head, base, changes }))
 }

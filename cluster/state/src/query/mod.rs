@@ -41,7 +41,7 @@ pub use directory::{
     session_secret,
 };
 pub use document::{
-    DocumentContent, arrival, change_hashes, device_name, document, document_content, documents,
+    DocumentContent, arrival, change_hashes, device_name, document, documents,
     documents_changed_after, first_change_hashes, has_change, scan_documents,
 };
 pub use enrollment::{
@@ -58,8 +58,8 @@ pub use formation::{
     peer, peers, shared_port_key,
 };
 pub use history::{
-    IndexedChange, change_sequence, document_base, document_checkpoint, document_state,
-    history_usage, history_usages, scan_change_index, scan_changes,
+    IndexedChange, change_sequence, document_base, document_checkpoint, document_content,
+    document_state, history_usage, history_usages, scan_change_index, scan_changes,
 };
 pub use import::{import_mark, is_imported_organization, last_imported_entry};
 pub use ingress::{

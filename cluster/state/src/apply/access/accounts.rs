@@ -2,84 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{api_tokens, directory, rows};
-use crate::apply::work::{ApplyContext, Decided, echo, reject};
-use crate::command::{Actor, ChangeLifecycle};
+use super::{api_tokens, rows};
+use crate::apply::work::{ApplyContext, Decided};
 use crate::ids::ScopedId;
-use crate::outcome::Outcome;
 use crate::record::{
-    Account, ApiToken, Approval, Grantee, Holder, Identity, Offboarded, Person, Provider,
-    Provisioning, SUBJECT_PREFIX, SealedSecret, Session, SessionBasis,
+    Account, ApiToken, Approval, Grantee, Holder, Identity, Offboarded, Person, Provisioning,
+    Session,
 };
-use crate::rejection::{Message, RecordKind};
 use crate::space::Space;
 use crate::{keys, query};
-
-pub(super) fn decide(
-    work: &mut ApplyContext<'_>,
-    actor: &Actor,
-    change: ChangeLifecycle,
-) -> Decided {
-    use ChangeLifecycle::*;
-    match change {
-        RequestRevalidation(id) => {
-            let mut session: Session = rows::existing(work, &id)?;
-            if let Some(basis) = &mut session.basis {
-                basis.is_requested = true;
-            }
-            rows::put(work, &id, &session)?;
-        }
-        RecordRevalidation { id, confirmed, secret } => revalidated(work, &id, confirmed, secret)?,
-        Suspend(id) => {
-            if let Holder::Person { person, .. } = rows::existing::<Session>(work, &id)?.holder {
-                suspend(work, &person)?;
-            }
-            rows::delete::<Session>(work, &id)?;
-        }
-        Confirm { person, at } => {
-            rows::existing::<Provider>(work, &person.provider)?;
-            confirm(work, &person, at)?;
-        }
-        Offboard { provider, name } => return offboard_by_name(work, &provider, &name),
-        EnableScim { provider, secret_hash, valid_for_ms } => {
-            // The token controls the provider's groups, so its holder becomes a sponsor of the provider.
-            let changed = Outcome::Provider(Box::new(rows::existing(work, &provider)?));
-            directory::enable(work, actor, provider, secret_hash, valid_for_ms)?;
-            return Ok(changed);
-        }
-        DisableScim(provider) => directory::disable(work, &provider)?,
-        PutEntry(command) => return directory::put(work, actor, command),
-        DeleteEntry { provider, kind, id } => {
-            return directory::delete(work, actor, &provider, kind, &id);
-        }
-    }
-    Ok(Outcome::Done)
-}
-
-/// Ignores what is older than the stored state, because a former leader may report late.
-fn revalidated(
-    work: &mut ApplyContext<'_>,
-    id: &ScopedId,
-    confirmed: Option<(Person, SessionBasis)>,
-    secret: Option<SealedSecret>,
-) -> Decided<()> {
-    let mut session: Session = rows::existing(work, id)?;
-    if let (Some(new), Some(old)) = (secret, query::session_secret(&work.rows, id)?)
-        && new.record_version > old.record_version
-    {
-        work.rows.put_record(Space::SessionSecret, keys::scoped(id), &new)?;
-    }
-    if let Some((confirmed, new)) = confirmed
-        && let (Holder::Person { person, .. }, Some(old)) =
-            (&mut session.holder, &mut session.basis)
-        && new.validated_at >= old.validated_at
-    {
-        confirm(work, &confirmed, new.validated_at)?;
-        (*person, *old) = (confirmed, new);
-        rows::put(work, id, &session)?;
-    }
-    Ok(())
-}
 
 /// Records that the provider confirmed a person at the time `at`, unless a later confirmation is known.
 pub(super) fn confirm(work: &mut ApplyContext<'_>, person: &Person, at: u64) -> Decided<()> {
@@ -145,32 +76,6 @@ pub(super) fn find_people(
     Ok(found.into_values().collect())
 }
 
-fn offboard_by_name(work: &mut ApplyContext<'_>, provider: &ScopedId, name: &str) -> Decided {
-    rows::existing::<Provider>(work, provider)?;
-    let subject = name.strip_prefix(SUBJECT_PREFIX);
-    let grantee = Grantee::person(provider.clone(), name);
-    let mut people = find_people(work, provider, &|person, _| match subject {
-        Some(subject) => person.subject == subject,
-        None => Grantee::person(provider.clone(), &person.name) == grantee,
-    })?;
-    // A person who has only used access tokens has no account yet.
-    if let (Some(subject), true) = (subject, people.is_empty()) {
-        people.push(Person {
-            provider: provider.clone(),
-            subject: subject.to_owned(),
-            name: name.to_owned(),
-            groups: Vec::new(),
-            method: String::new(),
-        });
-    }
-    let revoked = offboard(work, provider, &people, &[name])?;
-    if people.is_empty() && revoked == Offboarded::default() {
-        let id = ScopedId { org: None, id: echo(name) };
-        return reject(Message::RecordNotFound { kind: RecordKind::Person, id });
-    }
-    Ok(Outcome::Offboarded(revoked))
-}
-
 /// Revokes the sessions, API tokens and approvals of people. Records from before cluster version 8 identify
 /// their author only by name, and are matched by the people's names and by `other_names`.
 pub(super) fn offboard(
@@ -218,7 +123,10 @@ pub(super) fn offboard(
 }
 
 /// Returns the records that a provider's people can have created. The platform's people act in all organizations.
-fn within_reach<T: query::Scoped>(work: &ApplyContext<'_>, provider: &ScopedId) -> Decided<Vec<T>> {
+pub(super) fn within_reach<T: query::Scoped>(
+    work: &ApplyContext<'_>,
+    provider: &ScopedId,
+) -> Decided<Vec<T>> {
     let range = provider.org.as_ref().map_or_else(keys::full_range, keys::organization_range);
     let mut found = Vec::new();
     query::scan_records(&work.rows, T::SPACE, &range, false, &mut |_, record| {
@@ -235,16 +143,4 @@ pub(super) fn suspend_all(work: &mut ApplyContext<'_>, provider: &ScopedId) -> D
         store(work, &account)?;
     }
     Ok(())
-}
-
-/// Deletes a provider's accounts, its directory and its people's API tokens, so that the people of a later
-/// provider with the same ID inherit nothing.
-pub(super) fn delete_all(work: &mut ApplyContext<'_>, provider: &ScopedId) -> Decided<()> {
-    for token in within_reach::<ApiToken>(work, provider)? {
-        if matches!(&token.creator, Some(Identity::Person(id)) if id.provider == *provider) {
-            api_tokens::delete(work, &token.id)?;
-        }
-    }
-    work.rows.delete_range(Space::Account, &keys::provider_range(provider), &|_| true)?;
-    directory::delete_rows(work, provider)
 }

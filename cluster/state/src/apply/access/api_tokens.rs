@@ -1,12 +1,12 @@
 //! Creating, rotating and deleting API tokens.
 
-use super::{parties, rows, sessions};
+use super::{parties, rows};
 use crate::apply::work::{ApplyContext, Decided, check_revision, reject};
 use crate::command::{Actor, CreateApiToken, RotateApiToken};
-use crate::ids::ScopedId;
+use crate::ids::{OrgId, ScopedId};
 use crate::outcome::Outcome;
 use crate::query;
-use crate::record::{API_TOKENS_MAX, ApiToken, Identity, TimedHash};
+use crate::record::{API_TOKENS_MAX, ApiToken, Identity, Session, TimedHash};
 use crate::rejection::Message;
 
 pub(super) fn create(
@@ -77,11 +77,18 @@ pub(super) fn record_use(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided 
 
 pub(super) fn delete(work: &mut ApplyContext<'_>, id: &ScopedId) -> Decided {
     let token: ApiToken = rows::existing(work, id)?;
-    sessions::revoke_all_of(work, id.org.as_ref(), &token.principal())?;
+    revoke_sessions(work, id.org.as_ref(), &token.principal())?;
     rows::delete::<ApiToken>(work, id)
 }
 
 fn store(work: &mut ApplyContext<'_>, token: ApiToken) -> Decided {
     rows::put(work, &token.id, &token)?;
     Ok(Outcome::ApiToken(Box::new(token)))
+}
+
+fn revoke_sessions(work: &mut ApplyContext<'_>, owner: Option<&OrgId>, principal: &str) -> Decided {
+    for session in query::sessions_of(&work.rows, owner, principal)? {
+        rows::delete::<Session>(work, &session.id)?;
+    }
+    Ok(Outcome::Done)
 }

@@ -5,6 +5,7 @@ mod api_tokens;
 mod approvals;
 mod directory;
 mod expiry;
+mod lifecycle;
 mod parties;
 mod providers;
 mod roles;
@@ -45,7 +46,7 @@ pub(super) fn decide(work: &mut ApplyContext<'_>, actor: &Actor, change: ChangeA
         DeleteApiToken(id) => api_tokens::delete(work, &id),
         NoteTokenUse(id) => api_tokens::record_use(work, &id),
         OpenSession(command) => sessions::open(work, actor, command),
-        Lifecycle(change) => accounts::decide(work, actor, change),
+        Lifecycle(change) => lifecycle::decide(work, actor, change),
         NoteSessionUse(id) => sessions::record_use(work, &id),
         EndSession(id) => rows::delete::<Session>(work, &id),
         EndOwnSessions(owner) => sessions::revoke_own(work, owner.as_ref(), &actor.principal),

@@ -7,7 +7,7 @@ use crate::ids::{OrgId, ScopedId};
 use crate::outcome::Outcome;
 use crate::record::{ApiToken, Identity, Party, Provider, Sponsor};
 use crate::rejection::Message;
-use crate::space::{Reader, Space};
+use crate::space::Space;
 use crate::{keys, query};
 
 /// Maximum number of sponsors per record. Beyond that, the oldest are dropped.
@@ -108,19 +108,6 @@ pub(super) fn record_sponsors(work: &mut ApplyContext<'_>, outcome: &Outcome) ->
         }
     }
     Ok(work.rows.put_record(Space::Sponsors, keys::sponsors(space, &id), &newest)?)
-}
-
-/// Deletes the sponsors of a record that is being deleted.
-pub(super) fn delete_sponsors(
-    work: &mut ApplyContext<'_>,
-    space: Space,
-    id: &ScopedId,
-) -> Decided<()> {
-    let key = keys::sponsors(space, id);
-    if id.org.is_none() && work.rows.has(Space::Sponsors, &key)? {
-        work.rows.delete(Space::Sponsors, key)?;
-    }
-    Ok(())
 }
 
 /// Returns the sponsors of the records that give the caller access.

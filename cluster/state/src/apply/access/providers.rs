@@ -1,6 +1,6 @@
 //! Adding, updating and deleting identity providers.
 
-use super::{accounts, roles, rows, sessions};
+use super::{accounts, lifecycle, roles, rows, sessions};
 use crate::apply::work::{ApplyContext, Decided, check_revision, reject};
 use crate::command::{Actor, EndProviderSessions, PutProvider};
 use crate::ids::ScopedId;
@@ -69,7 +69,7 @@ pub(super) fn delete(
         roles::revoke(work, &binding.id())?;
     }
     revoke_sessions(work, name)?;
-    accounts::delete_all(work, name)?;
+    lifecycle::delete_all(work, name)?;
     work.rows.delete(Space::ProviderSecret, keys::scoped(name))?;
     rows::delete::<Provider>(work, name)
 }

@@ -104,7 +104,7 @@ pub(super) fn delete<T: HasKind>(work: &mut ApplyContext<'_>, id: &ScopedId) -> 
     if T::SPACE == Space::Session {
         work.rows.delete(Space::SessionSecret, keys::scoped(id))?;
     }
-    super::parties::delete_sponsors(work, T::SPACE, id)?;
+    delete_sponsors(work, T::SPACE, id)?;
     Ok(Outcome::Done)
 }
 
@@ -114,4 +114,13 @@ pub(super) fn stamp(work: &ApplyContext<'_>, actor: &Actor) -> Stamp {
         changed_by: actor.principal.clone(),
         changed_at: work.entry.now,
     }
+}
+
+/// Deletes the sponsors of a record that is being deleted.
+fn delete_sponsors(work: &mut ApplyContext<'_>, space: Space, id: &ScopedId) -> Decided<()> {
+    let key = keys::sponsors(space, id);
+    if id.org.is_none() && work.rows.has(Space::Sponsors, &key)? {
+        work.rows.delete(Space::Sponsors, key)?;
+    }
+    Ok(())
 }

@@ -84,17 +84,6 @@ pub(super) fn revoke_own(
     Ok(Outcome::Done)
 }
 
-pub(super) fn revoke_all_of(
-    work: &mut ApplyContext<'_>,
-    owner: Option<&OrgId>,
-    principal: &str,
-) -> Decided {
-    for session in query::sessions_of(&work.rows, owner, principal)? {
-        rows::delete::<Session>(work, &session.id)?;
-    }
-    Ok(Outcome::Done)
-}
-
 pub(super) fn revoke_at_provider(
     work: &mut ApplyContext<'_>,
     command: &EndProviderSessions,
