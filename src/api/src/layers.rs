@@ -24,12 +24,10 @@ use super::metrics::method_label;
 use super::origin::Origin;
 use super::path_ids::PathIds;
 use super::problem::{self, Failed, Failure};
-use super::request_context::RequestContext;
+use super::request_context::{REQUEST_ID, RequestContext};
 use super::security_headers::protect;
 use super::spans;
 
-/// The request ID header.
-pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// The header with the log index that a response reflects.
 pub(super) const INDEX: HeaderName = HeaderName::from_static("x-peat-index");
 /// Maximum length of a request ID in bytes. A longer ID is replaced.

@@ -1,6 +1,10 @@
 //! The request context: the result of authentication, which the middleware attaches for the handler.
 
+use axum::http::HeaderName;
 use peat_gateway_control::Caller;
+
+/// The request ID header.
+pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 /// The request context: the caller, and the request ID used in logs.
 #[derive(Clone, Debug)]

@@ -6,9 +6,9 @@ use axum::extract::{MatchedPath, Request};
 use axum::response::Response;
 use peat_gateway_trace::{self as trace, Span, SpanKind, TraceContext};
 
-use super::layers::REQUEST_ID;
 use super::metrics::method_label;
 use super::problem::Failed;
+use super::request_context::REQUEST_ID;
 
 /// Routes that are polled by machines, and are traced only if the request has a `traceparent`.
 const PROBES: [&str; 4] = ["/health", "/livez", "/metrics", "/readyz"];

@@ -2,13 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
-
 use super::baselines::Baselines;
 use super::jetstream::JetStream;
 use super::journal::Journal;
 use super::machine::Machine;
-use super::report::{OURS, Report, Run};
+use super::report::{OURS, Report, Run, write_json};
 use super::sample::Sample;
 use super::sides::{self, Side};
 use super::suite::{self, Throughput};
@@ -319,15 +317,4 @@ impl Bench {
         }
         Ok(())
     }
-}
-
-/// Writes all rows to a file.
-///
-/// # Errors
-/// The file can't be written.
-pub(super) fn write_json(file: &Path, run: &Run) -> anyhow::Result<()> {
-    let text = serde_json::to_string_pretty(run)? + "\n";
-    std::fs::write(file, text).with_context(|| format!("could not write {}", file.display()))?;
-    eprintln!("wrote {}", file.display());
-    Ok(())
 }

@@ -13,6 +13,7 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::Failure;
+use super::connection_text::{parse_token, split_urls};
 use super::contexts::{Contexts, SavedContext};
 use super::fields::items;
 use super::login::StoredSessions;
@@ -168,13 +169,6 @@ fn current_context(
     Ok(current.filter(|context| given.is_none_or(|urls| context.covers(urls))).cloned())
 }
 
-/// Splits a list of URLs as users write it.
-pub(crate) fn split_urls(text: &str) -> Vec<String> {
-    let urls =
-        unquoted(text).split([',', ';', ' ', '\n']).map(|url| unquoted(trim(url)).to_owned());
-    urls.filter(|url| !url.is_empty()).collect()
-}
-
 /// Returns a builder with these TLS settings and the process's proxy settings.
 pub(crate) fn client_builder(urls: &[String], tls: rustls::ClientConfig) -> Result<Builder, Error> {
     let http = peat_gateway_net::builder(None).map_err(|error| Error::Usage(error.to_string()))?;
@@ -205,13 +199,6 @@ fn read_token(environment: &dyn Environment, file: &Path) -> Result<Secret, Erro
         .map(Zeroizing::new)
         .map_err(|error| Error::Usage(format!("could not read {}: {error}", file.display())))?;
     parse_token(&text)
-}
-
-/// Returns the first token. The gateway's token file may list several, one per line, and all are valid.
-pub(crate) fn parse_token(text: &str) -> Result<Secret, Error> {
-    let tokens = Secret::parse(text);
-    let tokens = tokens.map_err(|why| Error::Usage(format!("the token is {why}")))?;
-    Ok(Secret::new(tokens.first()))
 }
 
 impl Context {

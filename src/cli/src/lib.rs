@@ -16,6 +16,7 @@ mod compat;
 mod completeness;
 mod confirm;
 mod connection;
+mod connection_text;
 mod contexts;
 mod declarative;
 mod document;

@@ -12,7 +12,7 @@ use peat_gateway_config::Problems;
 use peat_gateway_host::environment::Environment;
 
 use super::transport::Transport;
-use super::variables::Variables;
+use super::variables::{DURATION_MS_MAX, Variables};
 
 const SAMPLERS: [&str; 6] = [
     "always_on",
@@ -24,8 +24,6 @@ const SAMPLERS: [&str; 6] = [
 ];
 /// Maximum configurable length of the span queue, which is allocated at startup.
 const QUEUE_SPANS_MAX: u32 = 262_144;
-/// Maximum configurable timeout or delay: one hour.
-pub(super) const DURATION_MS_MAX: u32 = 3_600_000;
 
 /// A valid configuration with tracing turned on.
 pub(crate) struct Settings {

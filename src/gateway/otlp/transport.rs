@@ -15,8 +15,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 use zeroize::Zeroizing;
 
-use super::settings::DURATION_MS_MAX;
-use super::variables::{Variable, Variables};
+use super::variables::{DURATION_MS_MAX, Variable, Variables};
 
 /// How to reach the collector. Building one opens no connection.
 pub(super) struct Transport {

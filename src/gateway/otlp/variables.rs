@@ -5,6 +5,9 @@ use std::ops::RangeInclusive;
 
 use percent_encoding::percent_decode_str;
 
+/// Maximum configurable timeout or delay: one hour.
+pub(super) const DURATION_MS_MAX: u32 = 3_600_000;
+
 /// A variable that is set and isn't blank.
 #[derive(Clone, Copy)]
 pub(super) struct Variable<'a> {

@@ -11,6 +11,7 @@
 //! marks it as applied. Neither a redelivery nor a second leader can therefore repeat it (ADR 0057).
 
 mod command;
+mod consumer;
 mod executor;
 mod metrics;
 mod reader;

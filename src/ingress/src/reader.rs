@@ -14,7 +14,7 @@ use peat_gateway_state::query;
 use peat_gateway_state::record::{IngressFailure, IngressMessage, StreamPosition};
 
 use crate::relay::{Copies, header};
-use crate::subject::{self, Address, REPLY_HEADER};
+use crate::subject::{self, Address, REPLY_HEADER, printable};
 use crate::worker::Worker;
 use crate::{command, unreadable};
 
@@ -22,8 +22,6 @@ use crate::{command, unreadable};
 const PULL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of commands that the reader puts in an organization's queue. Further ones wait in the stream.
 const QUEUED_MAX: usize = 8;
-/// Maximum number of characters of a subject or message ID that are stored.
-const TEXT_CHARACTERS_MAX: usize = 256;
 /// How far the NATS server's clock may be behind the cluster's, in ms, before commands for a new organization
 /// appear to be meant for an earlier one with the same ID.
 const CLOCK_TOLERANCE_MS: u64 = 5000;
@@ -148,10 +146,4 @@ async fn accept(worker: &Worker, copies: &Copies, received: &Message) -> Result<
     let acknowledged = received.double_ack().await;
     acknowledged.map_err(|error| format!("could not acknowledge a command: {error}"))?;
     Ok(info.pending)
-}
-
-/// Bounds text from a message, and replaces its control characters.
-pub(crate) fn printable(text: &str) -> String {
-    let characters = text.chars().take(TEXT_CHARACTERS_MAX);
-    characters.map(|one| if one.is_control() { char::REPLACEMENT_CHARACTER } else { one }).collect()
 }

@@ -2,6 +2,9 @@
 
 use peat_gateway_state::ids::OrgId;
 
+/// Maximum number of characters of a subject or message ID that are stored.
+const TEXT_CHARACTERS_MAX: usize = 256;
+
 /// The formation token of commands that concern the whole organization.
 pub(crate) const ORGANIZATION: &str = "_org";
 /// The header with which a publisher names its reply subject. Unlike the real one, the stream stores it.
@@ -100,6 +103,12 @@ pub(crate) fn is_allowed_reply(org: &OrgId, reply: &str) -> bool {
     let is_inbox = reply.starts_with("_INBOX") || reply.starts_with("_R_.");
     let is_own = reply.starts_with(&format!("{org}.{ORGANIZATION}.reply."));
     reply.len() <= REPLY_BYTES_MAX && reply.split('.').all(is_token) && (is_inbox || is_own)
+}
+
+/// Bounds text from a message, and replaces its control characters.
+pub(crate) fn printable(text: &str) -> String {
+    let characters = text.chars().take(TEXT_CHARACTERS_MAX);
+    characters.map(|one| if one.is_control() { char::REPLACEMENT_CHARACTER } else { one }).collect()
 }
 
 #[cfg(test)]

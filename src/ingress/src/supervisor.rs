@@ -20,7 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::stream::{self, Subjects};
 use crate::subject::{self, ORGANIZATION};
 use crate::worker::Worker;
-use crate::{Ingress, Leader};
+use crate::{Ingress, Leader, consumer};
 
 /// Interval between checks of the stream and the workers if the state doesn't change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -106,7 +106,7 @@ async fn supervise(
                     finished: tokio::sync::Notify::new(),
                     status: std::sync::Mutex::default(),
                 });
-                (worker.clone(), AbortOnDropHandle::new(tokio::spawn(worker.run())))
+                (worker.clone(), AbortOnDropHandle::new(tokio::spawn(consumer::run(worker))))
             });
             if has_changed {
                 // Dead letters may have been replayed.

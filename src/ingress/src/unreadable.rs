@@ -12,8 +12,7 @@ use peat_gateway_state::command::IngressUpdate;
 use peat_gateway_state::record::{IngressFailure, IngressMessage, StreamPosition};
 use serde_json::{Value, json};
 
-use crate::reader::printable;
-use crate::subject;
+use crate::subject::{self, printable};
 use crate::worker::Worker;
 
 /// Turns the organization's first message at or after `sequence` into a dead letter if it is unreadable.

@@ -1,6 +1,5 @@
-//! The tasks of one organization, and their shared state.
+//! The state that the tasks of one organization share.
 
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -9,10 +8,8 @@ use peat_gateway_state::command::IngressUpdate;
 use peat_gateway_state::ids::OrgId;
 use tokio::sync::{Notify, watch};
 
-use crate::relay::{self, Copies};
 use crate::stream::Subjects;
-use crate::subject::{self, ORGANIZATION};
-use crate::{Ingress, Leader, RESTART_DELAY, executor, reader};
+use crate::{Ingress, Leader, subject};
 
 /// How long a backlog or a single command may take before it is reported as lag.
 const LAG_MAX: Duration = Duration::from_secs(30);
@@ -49,44 +46,6 @@ pub(crate) struct Status {
 }
 
 impl Worker {
-    /// Consumes the organization's commands until the task is aborted.
-    pub(crate) async fn run(self: Arc<Self>) {
-        loop {
-            let Err(error) = Box::pin(self.consume()).await;
-            tracing::debug!(org = %self.org, error, "restarting an ingress worker");
-            self.status().error.get_or_insert_with(|| (Instant::now(), String::new())).1 = error;
-            tokio::time::sleep(RESTART_DELAY).await;
-        }
-    }
-
-    async fn consume(&self) -> Result<Infallible, String> {
-        let (org, client) = (&self.org, self.connection.client());
-        let failed = |error| format!("could not subscribe: {error}");
-        let commands = client.subscribe(subject::commands(org, "*")).await.map_err(failed)?;
-        let requests = client.subscribe(format!("{org}.*.req.>")).await.map_err(failed)?;
-        let stream = self.connection.jetstream().get_stream(&self.ingress.settings.stream_name);
-        let last = stream.await.map_or(0, |stream| stream.cached_info().state.last_sequence);
-        let copies = Copies::after(last);
-        let (own, mut subjects) = (subject::commands(org, ORGANIZATION), self.subjects.clone());
-        let stored = async {
-            // The supervisor reports why the subject is missing.
-            let is_captured = subjects.wait_for(|now| now.captured.contains(&own)).await.is_ok();
-            if !is_captured {
-                return Err("the connection was closed".to_owned());
-            }
-            tokio::select! {
-                failed = Box::pin(reader::run(self, &copies)) => failed,
-                failed = Box::pin(relay::requests(self, requests)) => failed,
-            }
-        };
-        tokio::select! {
-            biased;
-            failed = copies.collect(self, commands) => failed,
-            failed = stored => failed,
-            failed = Box::pin(executor::run(self)) => failed,
-        }
-    }
-
     pub(crate) fn status(&self) -> MutexGuard<'_, Status> {
         self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }

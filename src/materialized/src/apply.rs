@@ -6,48 +6,13 @@ use automerge::legacy::{ElementId, Key, Op, OpId, OpType};
 use automerge::{Change, ChangeHash};
 
 use crate::document::{Document, Head, object_id};
+use crate::edits::{Before, Edits};
 use crate::error::ApplyError;
 use crate::marks::Boundary;
 use crate::object::{Anchor, Content, Entry, Object, Slot};
 use crate::patches;
 use crate::paths::Visibility;
 use crate::validate::{slot, validate};
-
-/// What a slot showed before a change.
-#[derive(Default)]
-pub(crate) struct Before {
-    pub(crate) winner: Option<OpId>,
-    /// The winner's value if it is a counter.
-    pub(crate) count: Option<i64>,
-    /// The width of a sequence's element.
-    pub(crate) width: usize,
-}
-
-/// What a change did to one object.
-#[derive(Default)]
-pub(crate) struct ObjectEdits {
-    pub(crate) slots: BTreeMap<Slot, Before>,
-    /// Whether the change wrote a value, as opposed to only deleting, incrementing or marking.
-    pub(crate) has_writes: bool,
-    pub(crate) has_marks: bool,
-}
-
-/// What a change did to the document.
-pub(crate) struct Edits<'c> {
-    change: &'c Change,
-    pub(crate) objects: BTreeMap<OpId, ObjectEdits>,
-    /// The objects that the change deleted or overwrote.
-    detached: Vec<OpId>,
-}
-
-impl Edits<'_> {
-    /// Whether an operation belongs to the change.
-    pub(crate) fn includes(&self, id: &OpId) -> bool {
-        let offset = id.counter().checked_sub(self.change.start_op().get());
-        offset.is_some_and(|offset| offset < self.change.len() as u64)
-            && id.actor() == self.change.actor_id()
-    }
-}
 
 impl Document {
     /// Applies a change. The change must be new, and its dependencies must have been applied.

@@ -7,11 +7,11 @@ use automerge::legacy::OpId;
 use peat_gateway_mesh::json::{WRAPPING_KEY, text_in};
 use serde_json::json;
 
-use crate::apply::{Edits, ObjectEdits};
 use crate::document::Document;
+use crate::edits::{Edits, ObjectEdits};
 use crate::error::ApplyError;
 use crate::object::{Content, Slot};
-use crate::patches::Output;
+use crate::output::Output;
 use crate::paths::{Visibility, path, step};
 
 /// Writes a `conflict` patch for each value that the change wrote and that the document doesn't show.

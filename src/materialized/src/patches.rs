@@ -4,44 +4,20 @@
 //! one: all patches to a parent, and to the earlier part of a sequence, have already been written.
 
 use std::collections::BTreeMap;
-use std::fmt::{Display, Write as _};
 
 use automerge::legacy::OpId;
-use peat_gateway_mesh::json::WRAPPING_KEY;
 use serde_json::{Value, json};
 
-use crate::apply::{Before, Edits, ObjectEdits};
 use crate::conflicts;
 use crate::document::Document;
+use crate::edits::{Before, Edits, ObjectEdits};
 use crate::error::ApplyError;
 use crate::json::scalar;
 use crate::marks::{self, Span};
 use crate::object::{Body, Content, Entry, Kind, Object, Slot};
+use crate::output::Output;
 use crate::paths::{Visibility, path};
 use crate::sequence::{Element, Sequence};
-
-/// A JSON array of patches with a size limit.
-pub(crate) struct Output {
-    text: String,
-    bytes_max: usize,
-}
-
-impl Output {
-    pub(crate) fn push(&mut self, patch: &dyn Display) -> Result<(), ApplyError> {
-        let separator = if self.text.len() > 1 { "," } else { "" };
-        match write!(self.text, "{separator}{patch}") {
-            Ok(()) if self.text.len() < self.bytes_max => Ok(()),
-            _ => Err(ApplyError::PatchesTooLarge(self.bytes_max)),
-        }
-    }
-
-    /// Writes a patch about the whole content of a wrapped document.
-    pub(crate) fn push_wrapped(&mut self, action: &str, content: &str) -> Result<(), ApplyError> {
-        self.push(&format_args!(
-            r#"{{"action":"{action}","path":[],"stored_in":"{WRAPPING_KEY}","value":{content}}}"#
-        ))
-    }
-}
 
 /// Returns the patches of the change that was just applied.
 pub(crate) fn encode(
@@ -49,15 +25,14 @@ pub(crate) fn encode(
     edits: &Edits<'_>,
     bytes_max: usize,
 ) -> Result<String, ApplyError> {
-    let mut output = Output { text: String::from("["), bytes_max };
+    let mut output = Output::new(bytes_max);
     let wrapped = document.wrapped_text();
     match &wrapped {
         Some(content) => output.push_wrapped("put", content)?,
         None => encode_objects(document, edits, &mut output)?,
     }
     conflicts::encode(document, edits, wrapped.is_some(), &mut output)?;
-    output.text.push(']');
-    Ok(output.text)
+    Ok(output.finish())
 }
 
 fn encode_objects(

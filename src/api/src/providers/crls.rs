@@ -8,7 +8,7 @@ use serde::Deserialize;
 use utoipa_axum::router::UtoipaMethodRouter;
 use utoipa_axum::routes;
 
-use super::manage::ProviderPath;
+use super::path::ProviderPath;
 use crate::Api;
 use crate::request::{Empty, Ids, ReadRequest, WriteRequest, streamed_call};
 use crate::response::{ApiResponse, HandlerResult};

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
+use super::path::ProviderPath;
 use crate::Api;
 use crate::convert::providers::{provider_changes, provider_view};
 use crate::request::{Empty, Ids, LargeBody, ReadRequest, WriteRequest};
@@ -44,13 +45,6 @@ fn for_platform(
 #[derive(Deserialize)]
 struct Owner {
     org_id: Option<String>,
-}
-
-/// The provider in a path.
-#[derive(Deserialize)]
-pub(super) struct ProviderPath {
-    pub(super) org_id: Option<String>,
-    pub(super) idp_id: String,
 }
 
 /// Adds an identity provider without contacting it. Use the `check` endpoint to test the provider.

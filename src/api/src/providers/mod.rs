@@ -3,6 +3,7 @@
 mod browser;
 mod crls;
 mod manage;
+mod path;
 mod programs;
 mod saml;
 

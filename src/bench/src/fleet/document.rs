@@ -12,13 +12,7 @@ use automerge::legacy::{Key, ObjectId, Op, OpId, OpType};
 use automerge::sync::{BloomFilter, Have, Message, MessageFlags, MessageVersion};
 use automerge::{ActorId, Change, ChangeHash, ExpandedChange, ScalarValue};
 
-/// The fields that every update overwrites, sorted.
-pub(super) const FIELDS: [&str; 3] = ["latitude", "longitude", "speed"];
-
-/// Returns the value that the operation with this counter writes.
-pub(super) fn value(counter: u64) -> f64 {
-    counter as f64 / 7.0
-}
+use super::fields::{FIELDS, value};
 
 /// A linear history, and its sync state with one peer.
 #[derive(Default)]

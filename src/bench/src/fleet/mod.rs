@@ -17,6 +17,7 @@ mod deployment;
 mod device;
 mod disk;
 mod document;
+mod fields;
 pub(super) mod floor;
 mod footprint;
 mod ledger;
@@ -41,10 +42,10 @@ use self::age::AgeSizes;
 use self::automerge_repo::Trial;
 use self::load::Schedule;
 use crate::machine::Machine;
-use crate::report::{OURS, Report, Run};
+use crate::report::{OURS, Report, Run, write_json};
 use crate::sample::Sample;
 use crate::suite::Baseline;
-use crate::{BenchArguments, REST, run, table};
+use crate::{BenchArguments, REST, table};
 
 /// The rate at which CPU time is compared if automerge-repo can't keep up with the full load.
 const FALLBACK_CHANGES_PER_SECOND: f64 = 500.0;
@@ -354,10 +355,10 @@ impl Fleet<'_> {
         };
         table::print(&run);
         if let Some(file) = &arguments.json {
-            run::write_json(file, &run)?;
+            write_json(file, &run)?;
         }
         if let Some(directory) = &arguments.docs {
-            run::write_json(&directory.join("fleet.json"), &run)?;
+            write_json(&directory.join("fleet.json"), &run)?;
             table::write_readme(&directory.join("fleet.md"), &run)?;
         }
         let Run { failures, .. } = run;

@@ -9,7 +9,7 @@ use std::iter::repeat_n;
 use automerge::{ActorId, ChangeHash};
 use sha2::{Digest, Sha256};
 
-use super::document::{FIELDS, value};
+use super::fields::{FIELDS, value};
 
 const MAGIC: [u8; 4] = [0x85, 0x6f, 0x4a, 0x83];
 const DOCUMENT_CHUNK: u8 = 0;

@@ -10,7 +10,7 @@ use peat_gateway_state::ids::OrgId;
 use serde_json::json;
 pub(crate) use store::{Contexts, SavedContext};
 
-use super::connection::{parse_token, split_urls};
+use super::connection_text::{parse_token, split_urls};
 use super::output::{self, Column};
 use super::{Connection, Exit, Failure, credential_files, read_ca_bundle};
 

@@ -2,8 +2,9 @@
 
 use peat_gateway_api_types::{HeldGrantView, SessionView, SinkType};
 
+use super::permissions::holds;
 use super::plan::{Action, Change};
-use super::resource::{Key, Kind, Resource, Scope, Spec, provider_of};
+use super::resource::{Key, Kind, Resource, Spec, provider_of};
 
 /// Returns the permissions that a change needs and the caller lacks. `of_role` lists a role's permissions.
 pub(super) fn missing_permissions<'r>(
@@ -27,30 +28,6 @@ pub(super) fn missing_permissions<'r>(
     };
     needed.retain(|permission| !holds(session, permission, org, app));
     needed
-}
-
-fn holds(
-    session: &SessionView,
-    permission: &str,
-    org: Option<&String>,
-    app: Option<&String>,
-) -> bool {
-    session.grants.iter().any(|HeldGrantView { grant, .. }| {
-        grant.permissions.iter().any(|held| held == permission)
-            && (grant.org_id.is_none() || grant.org_id.as_ref() == org)
-            && (grant.app_id.is_none() || grant.app_id.as_ref() == app)
-    })
-}
-
-/// Returns a warning if the gateway silently limits a list to the part that the caller's roles cover.
-pub(super) fn partly_hidden(session: &SessionView, (org, kind): &Scope) -> Option<String> {
-    let (permission, list) = match (kind, org) {
-        (Kind::Organization, _) => ("organization:read", "organizations".to_owned()),
-        (Kind::Formation, Some(org)) => ("formation:read", format!("formations of {org}")),
-        _ => return None,
-    };
-    (!holds(session, permission, org.as_ref(), None))
-        .then(|| format!("your roles don't cover all {list}, so there may be undeclared ones"))
 }
 
 fn permissions(change: &Change<'_>) -> Vec<String> {

@@ -12,9 +12,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::caller::partly_hidden;
 use super::files::Desired;
 use super::format::{Formation, Organization, Provider, RoleBinding, Sink};
+use super::permissions::partly_hidden;
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::secret::{CredentialName, SecretRef};
 use crate::{Exit, Failure};

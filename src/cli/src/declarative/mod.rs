@@ -17,6 +17,7 @@ mod files;
 mod format;
 mod live;
 mod normalize;
+mod permissions;
 mod plan;
 mod report;
 mod resource;

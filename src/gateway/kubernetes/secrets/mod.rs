@@ -20,10 +20,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, ValueEnum};
 use peat_gateway_cli::output;
+use peat_gateway_cli::{Exit, Failure};
 use serde_json::{Value, json};
 
 use super::client::{Client, SECRET};
-use crate::cli::{Exit, Failure};
 use certificate::Purpose;
 use volumes::Volumes;
 

@@ -34,7 +34,8 @@ use crate::link::connection::{ARRIVALS_MAX, LinkServer};
 use crate::link::dialing::{self, DialContext};
 use crate::link::enrollment::EnrollmentHandler;
 use crate::link::own_certificate::OwnCertificate;
-use crate::link::peers::{self, Peers};
+use crate::link::peers::Peers;
+use crate::link::stored_peers;
 pub(crate) use admission::Admission;
 pub(crate) use context::FormationContext;
 #[cfg(test)]
@@ -195,7 +196,7 @@ async fn persist_peers<J: Journal>(
                 () = peers_changed.notified() => true,
             };
             let connected = peers.connected(&proposer.org, &app);
-            peers::persist_peers(&proposer, &app, &access, &connected, &mut linked).await;
+            stored_peers::persist_peers(&proposer, &app, &access, &connected, &mut linked).await;
             // The first change is written immediately, so that a device is listed by the time its events arrive.
             if has_changed {
                 sleep(PERSIST_DELAY).await;

@@ -2,6 +2,7 @@
 
 pub(super) mod admission_status;
 pub(super) mod compaction;
+pub(crate) mod item;
 pub(super) mod leader;
 mod maintenance;
 pub(super) mod pipeline;

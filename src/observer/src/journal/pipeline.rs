@@ -15,15 +15,16 @@ use peat_gateway_control::completeness::GapReason;
 use peat_gateway_state::command::{
     AppendChanges, DocumentBatch, IDENTITY_FROM, NewEvent, RowForm, SequencedEvent,
 };
-use peat_gateway_state::ids::{AppId, DocumentKey, PublicKey};
+use peat_gateway_state::ids::DocumentKey;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{Command, Outcome, Rejection, codec};
-use peat_gateway_trace::{TraceContext, scoped};
+use peat_gateway_trace::scoped;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::Journal;
+use super::item::Item;
 use super::proposer::{Proposer, RestartRequired};
 use super::spans::AppendSpans;
 use crate::document::event;
@@ -41,25 +42,6 @@ const DEVICE_ITEMS_DELAYED_MAX: usize = 3;
 /// Maximum number of notices queued for a formation: two for each item in the queue and in one command. A formation
 /// reads its notices before it submits more, so one that is busy with an expensive document never blocks the pipeline.
 pub(crate) const NOTICES_MAX: usize = 2 * (QUEUE_ITEMS_MAX + ITEM_EVENTS_MAX);
-
-/// Consecutive events of one document: the pipeline's unit of work.
-#[derive(Clone, Debug)]
-pub(crate) struct Item {
-    /// The formation that the document belongs to.
-    pub app: AppId,
-    /// The document that all events of the item belong to.
-    pub document: DocumentKey,
-    /// The item's sequence number within the formation.
-    pub ticket: u64,
-    /// The events in the document's order; never empty.
-    pub events: Vec<NewEvent>,
-    /// The approximate size of the events in a command.
-    pub bytes: usize,
-    /// The device that sent the events.
-    pub sender: Option<PublicKey>,
-    /// The item's trace, if tracing is on.
-    pub trace: Option<TraceContext>,
-}
 
 /// An item, with the channel on which its result is reported.
 pub(crate) struct Job {
@@ -306,6 +288,8 @@ async fn notify(job: &Job, notice: Notice) {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
+
+    use peat_gateway_state::ids::{AppId, PublicKey};
 
     use super::*;
 

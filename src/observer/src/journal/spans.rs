@@ -9,7 +9,7 @@ use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::event_id;
 use peat_gateway_trace::{self as trace, Span, SpanKind, TraceContext};
 
-use super::pipeline::Item;
+use super::item::Item;
 
 /// Starts an item's trace with a span from `received_at` until now. Returns `None` if tracing is off.
 pub(crate) fn received(

@@ -14,3 +14,4 @@ pub(super) mod peers;
 pub(super) mod ports;
 mod probation;
 pub(super) mod shared_port;
+pub(super) mod stored_peers;

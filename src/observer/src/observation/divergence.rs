@@ -8,7 +8,7 @@ use peat_gateway_state::record::{
 };
 
 use super::Observation;
-use super::versions::{Origin, VersionError};
+use super::versions::{Origin, VersionError, remove_holders};
 use crate::document::event;
 use crate::document::replica::{Replica, check_event_size};
 use crate::document::rule::Position;
@@ -139,12 +139,5 @@ fn set_holder(holders: &mut Vec<PublicKey>, device: PublicKey, holds: bool) {
         holders.retain(|holder| *holder != device);
     } else if !holders.contains(&device) && holders.len() < HOLDERS_MAX {
         holders.push(device);
-    }
-}
-
-pub(super) fn remove_holders(divergence: &mut Divergence, is_removed: impl Fn(&PublicKey) -> bool) {
-    divergence.holders.retain(|holder| !is_removed(holder));
-    for alternative in &mut divergence.alternatives {
-        alternative.holders.retain(|holder| !is_removed(holder));
     }
 }

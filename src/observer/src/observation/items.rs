@@ -7,7 +7,8 @@ use peat_gateway_state::ids::DocumentKey;
 
 use super::Observation;
 use crate::document::replica::Replica;
-use crate::journal::pipeline::{Item, pieces};
+use crate::journal::item::Item;
+use crate::journal::pipeline::pieces;
 use crate::journal::{Journal, spans};
 use crate::reply::LinkId;
 

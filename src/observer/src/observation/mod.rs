@@ -44,7 +44,7 @@ use crate::document::replica::{Aging, Replica};
 use crate::document::rule::Position;
 use crate::document_message::DocumentMessage;
 use crate::journal::Journal;
-use crate::journal::pipeline::Item;
+use crate::journal::item::Item;
 use crate::memory::{Charge, Usage};
 use crate::metrics::Metrics;
 use crate::reply::{LinkId, SyncReply};

@@ -13,10 +13,9 @@ use automerge::{Change, ChangeHash};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_state::command::{DIVERGENCE_FROM, NewEvent};
 use peat_gateway_state::ids::{DocumentKey, PublicKey};
-use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative};
+use peat_gateway_state::record::{ALTERNATIVES_MAX, Alternative, Divergence};
 use peat_gateway_state::space::ReadError;
 
-use super::divergence::remove_holders;
 use super::{LinkId, Observation};
 use crate::document::event;
 use crate::document::replica::{ApplyError, Replica};
@@ -347,5 +346,12 @@ impl<J: Journal> Observation<J> {
             true => Position::Current,
             false => self.holdings.of(origin.document, origin.device).position,
         }
+    }
+}
+
+pub(super) fn remove_holders(divergence: &mut Divergence, is_removed: impl Fn(&PublicKey) -> bool) {
+    divergence.holders.retain(|holder| !is_removed(holder));
+    for alternative in &mut divergence.alternatives {
+        alternative.holders.retain(|holder| !is_removed(holder));
     }
 }

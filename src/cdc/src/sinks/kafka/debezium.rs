@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::record::Ids;
+use super::ids::Ids;
 use crate::sinks::StoredContent;
 
 static KEY_SCHEMA: LazyLock<Box<RawValue>> = LazyLock::new(|| {

@@ -25,6 +25,8 @@ mod errors;
 #[cfg(feature = "kafka")]
 mod handle;
 #[cfg(feature = "kafka")]
+mod ids;
+#[cfg(feature = "kafka")]
 mod inspector;
 #[cfg(feature = "kafka")]
 mod ledger;

@@ -10,10 +10,11 @@
 use bytes::Bytes;
 use peat_gateway_state::ids::{AppId, DocumentKey, OrgId};
 use peat_gateway_state::record::Payload;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::config::KafkaSink;
 use super::debezium;
+use super::ids::Ids;
 use super::topic::{Template, Topic};
 use crate::sinks::{AUDIT_KIND, Delivery, Failure, FailureClass, Stored, StoredContent, TEST_KIND};
 
@@ -32,14 +33,6 @@ pub(super) enum Format {
     Patches,
     State,
     Debezium,
-}
-
-/// The IDs that identify a document.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Ids {
-    pub(super) org_id: String,
-    pub(super) app_id: String,
-    pub(super) document_id: String,
 }
 
 /// The field of a `state` event that decides whether a tombstone follows.

@@ -7,7 +7,8 @@ use redis::{Cmd, FromRedisValue};
 use tokio::sync::mpsc;
 
 use super::checkpoint::Checkpoint;
-use super::connection::{Connection, Connector};
+use super::connection::Connection;
+use super::connector::Connector;
 use super::{RedisSink, errors};
 use crate::sinks::event_log::{self, fingerprint};
 use crate::sinks::session::{Server, with_timeout};
@@ -95,7 +96,7 @@ impl Server for Stream {
 
     async fn connect(&self) -> Result<Connection, Failure> {
         self.known_loss()?;
-        self.connector.connect(&self.settings).await
+        Connection::open(&self.connector, &self.settings).await
     }
 
     async fn write(

@@ -1,58 +1,17 @@
 //! Connections to a single server, to the primary that sentinels name, or to a cluster.
 
 use std::collections::HashMap;
-use std::io;
-use std::net::SocketAddr;
 
-use peat_gateway_net::guard::Guard;
 use redis::aio::MultiplexedConnection;
-use redis::cluster::ClusterClient;
 use redis::cluster_async::ClusterConnection;
-use redis::io::AsyncDNSResolver;
-use redis::io::tcp::TcpSettings;
-use redis::{
-    AsyncConnectionConfig, Client, ClientTlsConfig, Cmd, ConnectionAddr, ConnectionInfo,
-    FromRedisValue, IntoConnectionInfo, RedisConnectionInfo, RedisFuture, RedisResult,
-    TlsCertificates,
-};
+use redis::{Cmd, FromRedisValue, RedisResult};
 
-use super::address::{Address, Endpoint};
+use super::address::Endpoint;
+use super::connector::{Connector, login};
 use super::sentinel::Watcher;
 use super::{RedisSink, errors};
-use crate::sinks::credentials::SinkCredentials;
-use crate::sinks::destination::{CONNECT_TIMEOUT, RESPONSE_TIMEOUT};
+use crate::sinks::Failure;
 use crate::sinks::session::with_timeout;
-use crate::sinks::tls::Tls;
-use crate::sinks::{Failure, Invalid, OpenContext};
-
-/// Maximum number of cluster redirections that the client follows before the attempt fails.
-const REDIRECTIONS_MAX: u32 = 3;
-
-/// Everything that is needed to reach a sink's servers.
-#[derive(Clone)]
-pub(super) struct Connector {
-    pub(super) address: Address,
-    pub(super) credentials: SinkCredentials,
-    certificates: Option<TlsCertificates>,
-    resolver: Resolver,
-}
-
-/// Applies the outbound policy to every server, including those that sentinels and cluster nodes refer to.
-#[derive(Clone)]
-struct Resolver(Guard);
-
-impl AsyncDNSResolver for Resolver {
-    fn resolve<'a, 'b: 'a>(
-        &'a self,
-        host: &'b str,
-        port: u16,
-    ) -> RedisFuture<'a, Box<dyn Iterator<Item = SocketAddr> + Send + 'a>> {
-        Box::pin(async move {
-            let found = self.0.resolve(host, port).await.map_err(io::Error::other)?;
-            Ok(Box::new(found.into_iter()) as Box<dyn Iterator<Item = SocketAddr> + Send>)
-        })
-    }
-}
 
 /// An open connection.
 pub(super) struct Connection {
@@ -66,47 +25,32 @@ enum Link {
     Cluster(ClusterConnection),
 }
 
-impl Connector {
-    pub(super) fn new(sink: &RedisSink, context: &OpenContext<'_>) -> Result<Self, Invalid> {
-        let credentials = context.credentials;
-        let tls = Tls::read(credentials)?;
-        let certificates = tls.is_configured().then(|| TlsCertificates {
-            root_cert: tls.ca_bundle_pem().map(String::into_bytes),
-            client_tls: tls.identity_pem().map(|(chain, key)| ClientTlsConfig {
-                client_cert: chain.into_bytes(),
-                client_key: key.as_bytes().to_vec(),
-            }),
-        });
-        let address = Address::parse(&sink.url)?;
-        let resolver = Resolver(context.node.server_guard(context.org.as_str()));
-        Ok(Self { address, credentials: credentials.clone(), certificates, resolver })
-    }
-
+impl Connection {
     /// Connects and authenticates.
-    pub(super) async fn connect(&self, sink: &RedisSink) -> Result<Connection, Failure> {
-        let password = self.credentials.password.as_ref().map(|password| password.expose());
-        let login = login(self.address.user(&self.credentials), password)
-            .set_db(self.address.database.into());
-        let watcher = match &self.address.primary_name {
-            Some(name) => Some(Watcher::start(self, name).await?),
+    pub(super) async fn open(connector: &Connector, sink: &RedisSink) -> Result<Self, Failure> {
+        let password = connector.credentials.password.as_ref().map(|password| password.expose());
+        let login = login(connector.address.user(&connector.credentials), password)
+            .set_db(connector.address.database.into());
+        let watcher = match &connector.address.primary_name {
+            Some(name) => Some(Watcher::start(connector, name).await?),
             None => None,
         };
         let (link, server) = match &watcher {
             None if sink.cluster => {
-                (self.open_cluster(&login).await.map(Link::Cluster), sink.url.clone())
+                (connector.open_cluster(&login).await.map(Link::Cluster), sink.url.clone())
             }
             None => {
-                let link = self.open(&self.address.endpoints[0], login).await;
+                let link = connector.open(&connector.address.endpoints[0], login).await;
                 (link.map(Link::One), sink.url.clone())
             }
             Some(watcher) => {
-                let link = self.open(&watcher.primary, login).await;
+                let link = connector.open(&watcher.primary, login).await;
                 (link.map(Link::One), format!("the sentinels' primary {}", watcher.primary))
             }
         };
         let link =
             link.map_err(|error| errors::failure(&format!("connect to {server}"), &error, sink))?;
-        let mut connection = Connection { link, watcher };
+        let mut connection = Self { link, watcher };
         // A server that requires a password responds to a long command by closing the connection, so send a short one.
         if password.is_none()
             && let Err(error) =
@@ -118,66 +62,6 @@ impl Connector {
         Ok(connection)
     }
 
-    /// Connects to one server or sentinel.
-    pub(super) async fn open(
-        &self,
-        endpoint: &Endpoint,
-        login: RedisConnectionInfo,
-    ) -> RedisResult<MultiplexedConnection> {
-        let node = self.node(endpoint, login)?;
-        let client = match self.certificates.clone() {
-            Some(certificates) => Client::build_with_tls(node, certificates)?,
-            None => Client::open(node)?,
-        };
-        let limits = AsyncConnectionConfig::new()
-            .set_connection_timeout(Some(CONNECT_TIMEOUT))
-            .set_dns_resolver(self.resolver.clone())
-            .set_response_timeout(None);
-        Box::pin(client.get_multiplexed_async_connection_with_config(&limits)).await
-    }
-
-    async fn open_cluster(&self, login: &RedisConnectionInfo) -> RedisResult<ClusterConnection> {
-        let nodes = self.address.endpoints.iter().map(|node| self.node(node, login.clone()));
-        let mut builder = ClusterClient::builder(nodes.collect::<RedisResult<Vec<_>>>()?)
-            .connection_timeout(CONNECT_TIMEOUT)
-            .response_timeout(RESPONSE_TIMEOUT)
-            .tcp_settings(tcp())
-            .async_dns_resolver(self.resolver.clone())
-            .retries(REDIRECTIONS_MAX);
-        if let Some(certificates) = self.certificates.clone() {
-            builder = builder.certs(certificates);
-        }
-        let client = builder.build()?;
-        Box::pin(client.get_async_connection()).await
-    }
-
-    fn node(&self, endpoint: &Endpoint, login: RedisConnectionInfo) -> RedisResult<ConnectionInfo> {
-        let Endpoint { host, port } = endpoint.clone();
-        let address = match self.address.is_tls {
-            true => ConnectionAddr::TcpTls { host, port, insecure: false, tls_params: None },
-            false => ConnectionAddr::Tcp(host, port),
-        };
-        Ok(address.into_connection_info()?.set_redis_settings(login).set_tcp_settings(tcp()))
-    }
-}
-
-/// Returns the settings that authenticate with this user and password.
-pub(super) fn login(user: Option<&str>, password: Option<&str>) -> RedisConnectionInfo {
-    let mut login = RedisConnectionInfo::default();
-    if let Some(user) = user {
-        login = login.set_username(user);
-    }
-    if let Some(password) = password {
-        login = login.set_password(password);
-    }
-    login
-}
-
-fn tcp() -> TcpSettings {
-    TcpSettings::default().set_nodelay(true)
-}
-
-impl Connection {
     /// Runs a command and returns the server's result. Fails if there is none in time, or if the sentinels replace the
     /// server meanwhile.
     pub(super) async fn query<T: FromRedisValue>(

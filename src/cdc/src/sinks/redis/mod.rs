@@ -20,6 +20,8 @@ mod config;
 #[cfg(feature = "redis")]
 mod connection;
 #[cfg(feature = "redis")]
+mod connector;
+#[cfg(feature = "redis")]
 mod errors;
 #[cfg(feature = "redis")]
 mod sentinel;

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::address::Endpoint;
-use super::connection::{Connector, login};
+use super::connector::{Connector, login};
 use super::errors;
 use crate::sinks::Failure;
 use crate::sinks::credentials::SecretText;

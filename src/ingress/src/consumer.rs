@@ -1,0 +1,48 @@
+//! Runs an organization's reader, relay and executor, and restarts them after an error.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::relay::{self, Copies};
+use crate::subject::ORGANIZATION;
+use crate::worker::Worker;
+use crate::{RESTART_DELAY, executor, reader, subject};
+
+/// Consumes the organization's commands until the task is aborted.
+pub(crate) async fn run(worker: Arc<Worker>) {
+    loop {
+        let Err(error) = Box::pin(consume(&worker)).await;
+        tracing::debug!(org = %worker.org, error, "restarting an ingress worker");
+        worker.status().error.get_or_insert_with(|| (Instant::now(), String::new())).1 = error;
+        tokio::time::sleep(RESTART_DELAY).await;
+    }
+}
+
+async fn consume(worker: &Worker) -> Result<Infallible, String> {
+    let (org, client) = (&worker.org, worker.connection.client());
+    let failed = |error| format!("could not subscribe: {error}");
+    let commands = client.subscribe(subject::commands(org, "*")).await.map_err(failed)?;
+    let requests = client.subscribe(format!("{org}.*.req.>")).await.map_err(failed)?;
+    let stream = worker.connection.jetstream().get_stream(&worker.ingress.settings.stream_name);
+    let last = stream.await.map_or(0, |stream| stream.cached_info().state.last_sequence);
+    let copies = Copies::after(last);
+    let (own, mut subjects) = (subject::commands(org, ORGANIZATION), worker.subjects.clone());
+    let stored = async {
+        // The supervisor reports why the subject is missing.
+        let is_captured = subjects.wait_for(|now| now.captured.contains(&own)).await.is_ok();
+        if !is_captured {
+            return Err("the connection was closed".to_owned());
+        }
+        tokio::select! {
+            failed = Box::pin(reader::run(worker, &copies)) => failed,
+            failed = Box::pin(relay::requests(worker, requests)) => failed,
+        }
+    };
+    tokio::select! {
+        biased;
+        failed = copies.collect(worker, commands) => failed,
+        failed = stored => failed,
+        failed = Box::pin(executor::run(worker)) => failed,
+    }
+}
