@@ -94,6 +94,7 @@ fn dependencies_point_one_way() {
         set(&["peat-gateway-identity", "peat-gateway-state"])
     );
     assert_eq!(ours("peat-gateway-trace"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-host"), BTreeSet::new());
     let below = set(&[
         "peat-gateway-host",
         "peat-gateway-proto",
@@ -116,12 +117,28 @@ fn dependencies_point_one_way() {
             assert!(is_allowed || !normal(package).contains(library), "{package} uses {library}");
         }
     }
+    // Everything that a package depends on through workspace crates, with any features.
+    let reachable = |package: &str| {
+        let (mut found, mut pending) = (BTreeSet::new(), vec![format!("peat-gateway-{package}")]);
+        while let Some(next) = pending.pop() {
+            pending.extend(ours(&next).difference(&found).cloned());
+            found.extend(normal(&next));
+        }
+        found
+    };
+    assert!(reachable("api").contains("rocksdb"), "indirect dependencies aren't found");
+    for package in ["client", "config", "console", "documents", "host", "mesh-node", "net"] {
+        assert!(!reachable(package).contains("rocksdb"), "{package} has to build RocksDB");
+    }
     // A change to the server must not rebuild its clients.
     for client in ["cli", "dev", "mesh-node"] {
-        let used = ours(&format!("peat-gateway-{client}"));
-        let server = ["api", "cdc", "control", "ingress", "observer"]
-            .map(|name| format!("peat-gateway-{name}"));
-        assert!(used.is_disjoint(&server.into()), "{client} depends on the server: {used:?}");
+        let used = reachable(client);
+        for server in ["api", "cdc", "control", "ingress", "observer"] {
+            assert!(
+                !used.contains(&format!("peat-gateway-{server}")),
+                "{client} depends on {server}"
+            );
+        }
     }
     for impure in ["tokio", "rand", "getrandom", "tonic", "prost"] {
         assert!(
