@@ -3,6 +3,7 @@
 //! A thread runs until the queue is empty, because waking a thread costs as much as a signature.
 //! Each thread has a cache that is shared by consecutive tasks and dropped when the queue is empty.
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,8 +14,21 @@ use super::Error;
 
 type Work<Cache> = Box<dyn FnOnce(&mut Cache) + Send>;
 
+/// Holds one value of any type, so that the users of a shared pool needn't know what the others cache.
+#[derive(Default)]
+pub(super) struct ThreadCache(Option<Box<dyn Any>>);
+
+impl ThreadCache {
+    /// Returns the cached value. A value of another type is replaced with the default.
+    pub(super) fn get<T: Any + Default>(&mut self) -> &mut T {
+        self.0.take_if(|value| !value.is::<T>());
+        let value = self.0.get_or_insert_with(|| Box::new(T::default()));
+        value.downcast_mut().expect("a value of another type was removed")
+    }
+}
+
 /// A thread pool and its queue, which holds at most one task per in-flight request. Cheap to clone.
-pub(super) struct CpuPool<Cache> {
+pub(super) struct CpuPool<Cache = ThreadCache> {
     state: Arc<Mutex<State<Cache>>>,
     threads_max: usize,
 }
@@ -94,6 +108,15 @@ mod tests {
     use futures_util::future::join_all;
 
     use super::*;
+
+    #[test]
+    fn cached_value_lasts_until_another_type_is_requested() {
+        let mut cache = ThreadCache::default();
+        *cache.get::<u32>() = 7;
+        assert_eq!(*cache.get::<u32>(), 7);
+        assert_eq!(*cache.get::<u8>(), 0);
+        assert_eq!(*cache.get::<u32>(), 0);
+    }
 
     #[tokio::test]
     async fn all_tasks_complete_within_the_thread_limit_even_after_a_panic() {

@@ -41,7 +41,7 @@ pub(super) struct Mesh {
 
 /// The genesis that a thread decrypted most recently. Zeroized when the signing queue is empty.
 #[derive(Default)]
-pub(crate) struct GenesisCache(Option<(EncryptedGenesis, Genesis, Mesh)>);
+struct GenesisCache(Option<(EncryptedGenesis, Genesis, Mesh)>);
 
 /// A formation's encrypted genesis and the values of its binding, read from a single view.
 #[derive(PartialEq, Eq)]
@@ -74,11 +74,11 @@ impl EncryptedGenesis {
 #[derive(Clone)]
 pub(crate) struct Authority {
     keyring: Keyring,
-    cpu_pool: CpuPool<GenesisCache>,
+    cpu_pool: CpuPool,
 }
 
 impl Authority {
-    pub(crate) fn new(keyring: Keyring, cpu_pool: CpuPool<GenesisCache>) -> Self {
+    pub(crate) fn new(keyring: Keyring, cpu_pool: CpuPool) -> Self {
         Self { keyring, cpu_pool }
     }
 
@@ -128,6 +128,7 @@ impl Authority {
         let runtime = tokio::runtime::Handle::current();
         let signing = self.cpu_pool.run(move |cache| {
             claim.map_or(Ok(()), |claim| claim.check(unix_ms()))?;
+            let cache = cache.get::<GenesisCache>();
             if cache.0.as_ref().is_none_or(|(of, ..)| *of != sealed) {
                 let (binding, mesh_id) = (sealed.binding(), &sealed.mesh_id);
                 let opening = keyring.open_genesis(&binding, &sealed.genesis.envelope, mesh_id);

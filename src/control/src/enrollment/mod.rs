@@ -43,7 +43,7 @@ use std::sync::Arc;
 pub use admission::{Admission, Enrolled};
 pub use applicant::{Applicant, Evidence, ProviderCredentials};
 use attempts::EnrollmentLimiter;
-pub(super) use authority::{Authority, GenesisCache};
+pub(super) use authority::Authority;
 pub use gateway_certificate::GatewayCertificates;
 pub(super) use rule_set::RuleSetCache;
 
@@ -68,7 +68,7 @@ pub struct Enrollment {
     authority: Authority,
     providers: Providers,
     rule_sets: Arc<RuleSetCache>,
-    cpu_pool: CpuPool<GenesisCache>,
+    cpu_pool: CpuPool,
     limiter: Arc<EnrollmentLimiter>,
 }
 
@@ -78,7 +78,7 @@ impl Enrollment {
         authority: Authority,
         providers: Providers,
         rule_sets: Arc<RuleSetCache>,
-        cpu_pool: CpuPool<GenesisCache>,
+        cpu_pool: CpuPool,
     ) -> Self {
         Self { store, authority, providers, rule_sets, cpu_pool, limiter: Arc::default() }
     }

@@ -10,7 +10,7 @@ use peat_gateway_state::{Command, Outcome};
 
 use super::rule_set::RuleInput;
 pub use super::rule_set::{Rule, Verdict};
-use super::{FormationRef, GenesisCache, RuleSetCache};
+use super::{FormationRef, RuleSetCache};
 use crate::access::{Operation, Resource, authorize};
 use crate::cpu_pool::CpuPool;
 use crate::providers::{DeviceProviders, Proof, Providers};
@@ -52,7 +52,7 @@ pub struct Rules {
     store: Store,
     providers: Providers,
     rule_sets: Arc<RuleSetCache>,
-    cpu_pool: CpuPool<GenesisCache>,
+    cpu_pool: CpuPool,
 }
 
 impl Rules {
@@ -60,7 +60,7 @@ impl Rules {
         store: Store,
         providers: Providers,
         rule_sets: Arc<RuleSetCache>,
-        cpu_pool: CpuPool<GenesisCache>,
+        cpu_pool: CpuPool,
     ) -> Self {
         Self { store, providers, rule_sets, cpu_pool }
     }

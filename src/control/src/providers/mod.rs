@@ -45,7 +45,6 @@ pub use ticket::{Destination, TICKET_LIFE_S};
 
 use super::access::Authenticator;
 use super::cpu_pool::CpuPool;
-use super::enrollment::GenesisCache;
 use super::store::Store;
 use super::{Error, Kind};
 
@@ -77,7 +76,7 @@ pub struct Providers {
     settings: Arc<Settings>,
     authenticator: Authenticator,
     #[cfg_attr(not(feature = "saml"), expect(dead_code, reason = "only SAML uses the pool"))]
-    cpu_pool: CpuPool<GenesisCache>,
+    cpu_pool: CpuPool,
     cache: Arc<Cache>,
     crls: Arc<crls::CrlStores>,
     #[cfg(feature = "saml")]
@@ -90,7 +89,7 @@ impl Providers {
         keyring: Keyring,
         settings: Arc<Settings>,
         authenticator: Authenticator,
-        cpu_pool: CpuPool<GenesisCache>,
+        cpu_pool: CpuPool,
     ) -> Self {
         Self {
             store,

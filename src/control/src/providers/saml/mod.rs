@@ -21,8 +21,7 @@ use self::refresh::Trigger;
 pub(super) use self::refresh::{RecentFetches, refresh_periodically};
 use super::{Definition, Protocol, Providers, StoredProvider};
 use crate::Error;
-use crate::cpu_pool::CpuPool;
-use crate::enrollment::GenesisCache;
+use crate::cpu_pool::{CpuPool, ThreadCache};
 use crate::store::Store;
 
 /// The rejection of an unauthenticated ciphertext is delayed to a multiple of this, so that its timing doesn't
@@ -39,7 +38,7 @@ pub(super) struct Verifier {
     fetcher: Fetcher,
     recent_fetches: Arc<RecentFetches>,
     store: Store,
-    cpu_pool: CpuPool<GenesisCache>,
+    cpu_pool: CpuPool,
 }
 
 impl Verifier {
@@ -167,7 +166,7 @@ impl Verifier {
         request_id: Option<&str>,
     ) -> Result<Result<Identity, Rejection>, Error> {
         let (encoded, request_id) = (encoded.to_owned(), request_id.map(str::to_owned));
-        let read = move |_: &mut GenesisCache| {
+        let read = move |_: &mut ThreadCache| {
             // Time in the queue isn't counted, because a sender could use it to move the end of a step.
             let started = Instant::now();
             Ok((started, checker.read(&encoded, request_id.as_deref(), unix_ms())))
@@ -202,7 +201,7 @@ impl Providers {
             Some(before) => self.decrypt_secret(before).await?,
             None => None,
         };
-        let update = move |_: &mut GenesisCache| {
+        let update = move |_: &mut ThreadCache| {
             Ok(saml::update_keys(old.as_deref().map(String::as_str), &names, unix_ms())?)
         };
         self.cpu_pool.run(update).await.map(Some)
