@@ -75,7 +75,14 @@ fn with_moved_targets(filter: &str) -> String {
         let (_, target) = MOVED_TARGETS.iter().find(|(old, _)| *old == module)?;
         Some(format!(",{target}{rest}"))
     });
-    moved.fold(filter.to_owned(), |all, directive| all + &directive)
+    let filter = moved.fold(filter.to_owned(), |all, directive| all + &directive);
+    // Some modules of `control` are now in `auth`, under the same names. A filter that names `auth` knows that.
+    let split =
+        filter.split(',').filter_map(|directive| directive.strip_prefix("peat_gateway_control"));
+    match filter.contains("peat_gateway_auth") {
+        true => filter,
+        false => split.fold(filter.clone(), |all, rest| format!("{all},peat_gateway_auth{rest}")),
+    }
 }
 
 /// Adds the current trace context to a line. The logger writes each event in one call, on the thread that logged it.
@@ -148,7 +155,9 @@ mod tests {
         for (filter, added) in [
             ("info,peat_gateway::mesh=debug", ",peat_gateway_observer=debug"),
             ("peat_gateway::cdc::worker=off,warn", ",peat_gateway_cdc::worker=off"),
-            ("peat_gateway::service", ",peat_gateway_control"),
+            ("peat_gateway::service", ",peat_gateway_control,peat_gateway_auth"),
+            ("peat_gateway_control::providers=debug", ",peat_gateway_auth::providers=debug"),
+            ("peat_gateway_auth=off,peat_gateway_control=debug", ""),
             ("peat_gateway::serve=debug,peat_gateway=info", ""),
         ] {
             assert_eq!(with_moved_targets(filter), format!("{filter}{added}"));

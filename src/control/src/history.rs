@@ -1,13 +1,13 @@
 //! Reports the size of an organization's document history, and sets its retention.
 
 use peat_gateway_api_types::HistoryView;
+use peat_gateway_auth::retention::check_retention;
 use peat_gateway_state::command::SetHistoryRetention;
 use peat_gateway_state::record::{HistoryRetention, Organization};
 use peat_gateway_state::{Command, Outcome, Reader, query};
 
 use super::access::{Operation, Resource, authorize};
 use super::store::Store;
-use super::unit_checks::check_retention;
 use super::{Call, Error, Reply, org_id, unexpected};
 
 /// Reports the size of document history, and sets its retention.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::error::{Error, Kind};
+use super::{Error, Kind};
 
 /// Maximum size of a request body in bytes. Larger bodies are rejected with `too_large`.
 pub const BODY_BYTES_MAX: usize = 1 << 20;

@@ -88,7 +88,7 @@ impl Presence {
     ) -> Result<Reply<Page<KnownPeer>>, Error> {
         authorize(&call.caller, Operation::ReadFormation, Resource::Formation(org, app))?;
         let sees_names = call.caller.may(Operation::ReadCertificate, Resource::Formation(org, app));
-        let FormationRef { org, app } = FormationRef::parse(org, app)?;
+        let FormationRef { org, app, .. } = FormationRef::parse(org, app)?;
         self.store
             .read_blocking(call, move |reader, _| {
                 let formation = query::formation(reader, &org, &app)?

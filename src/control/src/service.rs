@@ -4,6 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use peat_gateway_auth::resources::AuthResources;
 use peat_gateway_cluster::{Alarm, Handle};
 use peat_gateway_host::problems::{Problem, ProblemKind, ProblemRegistry};
 use peat_gateway_keys::Keyring;
@@ -214,18 +215,19 @@ impl Resources {
         // The resources that other resources depend on.
         let flow = EventFlow::new(store.clone());
         let authority = Authority::new(keyring.clone(), cpu_pool.clone());
-        let authenticator = Authenticator::new(store.clone(), settings.providers.revalidation);
-        let public_url = settings.providers.public_url.clone();
-        let sessions = Sessions::new(store.clone(), authenticator.clone());
-        let providers = Providers::new(
-            store.clone(),
-            keyring.clone(),
-            Arc::new(settings.providers),
-            authenticator.clone(),
-            cpu_pool.clone(),
-        );
+        let AuthResources {
+            authenticator,
+            sessions,
+            api_tokens,
+            scim,
+            roles,
+            approvals,
+            providers,
+            sign_in,
+            rejections,
+            ..
+        } = AuthResources::new(&store, &keyring, settings.providers, &cpu_pool);
         let access_log = AccessLog::new(store.clone());
-        let rejections = RejectionLog::new(store.clone());
         let status = Status::new(store.clone(), cluster.clone());
         let nodes = Nodes::new(store.clone(), cluster.clone(), rejections.clone());
         let port_range = PortRange::new(store.clone(), mesh_addresses.clone());
@@ -286,11 +288,6 @@ impl Resources {
                 authority,
                 mesh_node_name,
             ),
-            api_tokens: ApiTokens::new(store.clone(), authenticator.clone()),
-            scim: Scim::new(store.clone(), authenticator.clone(), public_url),
-            roles: Roles::new(store.clone()),
-            approvals: Approvals::new(store.clone()),
-            sign_in: SignIn::new(store.clone(), providers.clone(), sessions.clone()),
             audit: Audit::new(store.clone(), authenticator.clone(), access_log.clone()),
             checkpoints: Checkpoints::new(store.clone(), keyring.clone()),
             audit_forwarding: AuditForwarding::new(store.clone(), keyring.clone(), sink_settings),
@@ -302,7 +299,12 @@ impl Resources {
             flow,
             authenticator,
             sessions,
+            api_tokens,
+            scim,
+            roles,
+            approvals,
             providers,
+            sign_in,
             access_log,
             rejections,
             status,

@@ -19,7 +19,7 @@ impl Audit {
         node: &str,
     ) -> Result<Reply<DeviceAdmission>, Error> {
         let (snapshot, chain) = readable_chain(&self.store, call, Some(org), Some(app)).await?;
-        let (FormationRef { org, app }, node) =
+        let (FormationRef { org, app, .. }, node) =
             (FormationRef::parse(org, app)?, MeshNodeId::from_trusted(node));
         let find = move |reader: &dyn Reader| {
             if let Some(entry) =

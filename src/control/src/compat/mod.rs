@@ -35,7 +35,6 @@ use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::Service;
-use crate::access::Tokens;
 use crate::formations::EnrollmentChanges;
 use crate::limits::Capacity;
 use crate::sinks::status::SinkStatus;
@@ -81,13 +80,6 @@ impl PartialSchema for SinkStatus {
 impl ToSchema for SinkStatus {
     fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
         api_types::SinkStatus::schemas(schemas);
-    }
-}
-
-#[doc(hidden)]
-impl Tokens {
-    pub fn contain(&self, presented: &str) -> bool {
-        self.contains(presented)
     }
 }
 

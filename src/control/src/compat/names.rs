@@ -4,14 +4,6 @@ pub(crate) mod root {
     pub use crate::{RejectionCounts as Refusals, rejections as refusals, scope as reach};
 }
 
-pub(crate) mod access_api_tokens {
-    pub use crate::access::api_tokens::CreatedApiToken as MadeApiToken;
-}
-
-pub(crate) mod access_roles {
-    pub use crate::access::roles::{AccessCheck as Question, AccessDecision as Verdict};
-}
-
 pub(crate) mod enrollment {
     pub use crate::enrollment::{ProviderCredentials as Vouching, attestation as vouching};
 }
@@ -42,17 +34,6 @@ pub(crate) mod journal {
 
 pub(crate) mod presence {
     pub use crate::presence::KnownPeer as MetPeer;
-}
-
-pub(crate) mod providers {
-    pub use crate::providers::{
-        NewSession as Opened, PendingSignIn as Begun, ProviderResponse as Answer,
-        StoredProvider as Described, VerifiedIdentity as Vouched,
-    };
-}
-
-pub(crate) mod rejections {
-    pub use crate::rejections::RejectionCounts as Refusals;
 }
 
 pub(crate) mod scope {

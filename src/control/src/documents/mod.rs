@@ -14,7 +14,7 @@ use super::access::{Operation, Resource, authorize};
 use super::audit::accesses::AccessLog;
 use super::formation_ref::FormationRef;
 use super::store::Store;
-use super::{Call, Error, Kind, Reply};
+use super::{Call, Error, Reply};
 
 #[doc(hidden)]
 pub mod versions {
@@ -72,23 +72,5 @@ impl Documents {
             Ok(render(LoadedDocument::new(reader, (scope.org, scope.app), key, stored)?)?)
         };
         snapshot.read_long(load).await
-    }
-}
-
-impl From<documents::Error> for Error {
-    fn from(error: documents::Error) -> Self {
-        match error {
-            documents::Error::UnknownVersion(heads) => {
-                Self::not_found("version of this document with the heads", &heads)
-            }
-            documents::Error::TrimmedVersion(_) => {
-                Self::new(Kind::NotFound, "not_found", error.to_string())
-            }
-            documents::Error::HistoryTooLong => {
-                Self::new(Kind::Conflict, "history_too_long", error.to_string())
-            }
-            documents::Error::Read(error) => error.into(),
-            documents::Error::Internal(cause) => Self::internal(cause),
-        }
     }
 }

@@ -322,7 +322,7 @@ fn plan(
     applicant: &Applicant,
     possession: Possession,
 ) -> Result<Plan, Error> {
-    let FormationRef { org, app } = scope;
+    let FormationRef { org, app, .. } = scope;
     let (reader, key) = (snapshot.reader(), &applicant.key);
     // The cluster clock doesn't advance while there are no writes.
     let now = query::clock(reader)?.now.max(unix_ms());

@@ -83,7 +83,7 @@ impl Enrollment {
         certificate: &MeshCertificate,
         (source, request_id): (&str, &str),
     ) -> Result<(), Error> {
-        let scope = FormationRef { org: org.clone(), app: app.clone() };
+        let scope = FormationRef::new(org.clone(), app.clone());
         let signed = signed(certificate)?;
         let (node_id, subject) = (signed.node_id.clone(), signed.subject);
         let sealed = {

@@ -163,7 +163,7 @@ impl Certificates {
         scope.formation(&snapshot)?;
         let now = unix_ms();
         let until = now.saturating_add(within_ms);
-        let FormationRef { org, app } = &scope;
+        let FormationRef { org, app, .. } = &scope;
         let value = query::certificates_expiring(snapshot.reader(), org, app, now, until, limit)?;
         Ok(Reply { value, index: snapshot.index() })
     }
@@ -183,7 +183,7 @@ impl Certificates {
         let scope = FormationRef::parse(org, app)?;
         let snapshot = self.store.read(call).await?;
         scope.formation(&snapshot)?;
-        let FormationRef { org, app } = &scope;
+        let FormationRef { org, app, .. } = &scope;
         let node_id = MeshNodeId::from_trusted(node);
         let index = snapshot.index();
         if let Some(value) = query::certificate(snapshot.reader(), org, app, &node_id)? {
@@ -218,7 +218,7 @@ impl Certificates {
         let (validity_ms, sealed) = {
             let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
             let formation = scope.formation(&snapshot)?;
-            let FormationRef { org, app } = &scope;
+            let FormationRef { org, app, .. } = &scope;
             let present = query::certificate(snapshot.reader(), org, app, &node_id)?;
             if present.is_none_or(|present| present.subject != new.key) {
                 check_new_name(&node_id)?;
@@ -283,7 +283,7 @@ impl Certificates {
         revoking: RevocationRequest,
     ) -> Result<Reply<(Option<Certificate>, u32)>, Error> {
         authorize(&call.caller, Operation::RevokeCertificate, Resource::Formation(org, app))?;
-        let FormationRef { org: org_id, app: app_id } = FormationRef::parse(org, app)?;
+        let FormationRef { org: org_id, app: app_id, .. } = FormationRef::parse(org, app)?;
         let node_id = MeshNodeId::from_trusted(node);
         let RevocationRequest { reason, eject, key: subject } = revoking;
         let command = RevokeCertificate { org_id, app_id, node_id, reason, eject, subject };
@@ -421,7 +421,7 @@ pub(super) fn issue(
     certificate: SignedCertificate,
     entitlement: Entitlement,
 ) -> Command {
-    let FormationRef { org: org_id, app: app_id } = scope;
+    let FormationRef { org: org_id, app: app_id, .. } = scope;
     Command::IssueCertificate(IssueCertificate { org_id, app_id, certificate, entitlement })
 }
 

@@ -72,7 +72,7 @@ impl EnrollmentRequests {
         node: &str,
     ) -> Result<Reply<EnrollmentRequest>, Error> {
         authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
-        let FormationRef { org: org_id, app: app_id } = FormationRef::parse(org, app)?;
+        let FormationRef { org: org_id, app: app_id, .. } = FormationRef::parse(org, app)?;
         let node_id = node_id(node)?;
         check_new_name(&node_id)?;
         let subject = keyless_subject(&node_id);
@@ -101,7 +101,7 @@ impl EnrollmentRequests {
         let (wanted, sealed) = {
             let snapshot = self.store.read_linearizable(call.consistency.min_index).await?;
             let formation = scope.formation(&snapshot)?;
-            let FormationRef { org, app } = &scope;
+            let FormationRef { org, app, .. } = &scope;
             let request = query::enrollment_request(snapshot.reader(), org, app, &subject)?;
             let placeholder = keyless_subject(&MeshNodeId::from_trusted(approval.node_id.as_str()));
             if subject == placeholder {
@@ -163,7 +163,7 @@ impl EnrollmentRequests {
         reason: String,
     ) -> Result<Reply<EnrollmentRequest>, Error> {
         authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
-        let FormationRef { org, app } = FormationRef::parse(org, app)?;
+        let FormationRef { org, app, .. } = FormationRef::parse(org, app)?;
         let subject = public_key(key)?;
         let command =
             Command::DenyEnrollment(DenyEnrollment { org_id: org, app_id: app, subject, reason });
@@ -182,7 +182,7 @@ impl EnrollmentRequests {
         key: &str,
     ) -> Result<Reply<EnrollmentRequest>, Error> {
         authorize(&call.caller, Operation::DecideEnrollment, Resource::Formation(org, app))?;
-        let FormationRef { org, app } = FormationRef::parse(org, app)?;
+        let FormationRef { org, app, .. } = FormationRef::parse(org, app)?;
         let command = ReopenEnrollment { org_id: org, app_id: app, subject: public_key(key)? };
         self.change_request(call, Command::ReopenEnrollment(command)).await
     }

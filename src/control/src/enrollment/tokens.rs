@@ -99,7 +99,7 @@ impl EnrollmentTokens {
         new: NewToken,
     ) -> Result<Reply<CreatedToken>, Error> {
         authorize(&call.caller, Operation::CreateToken, Resource::Formation(org, &new.app_id))?;
-        let FormationRef { org, app } = FormationRef::parse(org, &new.app_id)?;
+        let FormationRef { org, app, .. } = FormationRef::parse(org, &new.app_id)?;
         check_end("/expires_at", new.expires_at)?;
         check_validity("/certificate_validity_ms", new.certificate_validity_ms)?;
         let token_id = TokenId::from_trusted(ulid::Ulid::generate().to_string());

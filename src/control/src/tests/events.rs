@@ -7,6 +7,7 @@ use peat_gateway_state::command::{
 };
 use peat_gateway_state::ids::{DocumentKey, SinkId};
 use peat_gateway_state::record::{EnrollmentPolicy, EventKind, SinkFilter, SinkKind, SinkStart};
+use peat_gateway_state::{Actor, Outcome};
 use serde_json::json;
 
 use super::super::formations::NewFormation;

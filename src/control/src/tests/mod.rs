@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use peat_gateway_cluster::Consistency;
 use peat_gateway_keys::{Kek, Keyring};
-use peat_gateway_state::Command;
 use peat_gateway_state::command::{Idempotency, QuotaChanges};
 use peat_gateway_state::ids::Hash32;
+use peat_gateway_state::{Command, query};
 
 use super::audit::search::Search;
 use super::documents::ReadOptions;

@@ -16,11 +16,11 @@ type Work<Cache> = Box<dyn FnOnce(&mut Cache) + Send>;
 
 /// Holds one value of any type, so that the users of a shared pool needn't know what the others cache.
 #[derive(Default)]
-pub(super) struct ThreadCache(Option<Box<dyn Any>>);
+pub struct ThreadCache(Option<Box<dyn Any>>);
 
 impl ThreadCache {
     /// Returns the cached value. A value of another type is replaced with the default.
-    pub(super) fn get<T: Any + Default>(&mut self) -> &mut T {
+    pub fn get<T: Any + Default>(&mut self) -> &mut T {
         self.0.take_if(|value| !value.is::<T>());
         let value = self.0.get_or_insert_with(|| Box::new(T::default()));
         value.downcast_mut().expect("a value of another type was removed")
@@ -28,7 +28,7 @@ impl ThreadCache {
 }
 
 /// A thread pool and its queue, which holds at most one task per in-flight request. Cheap to clone.
-pub(super) struct CpuPool<Cache = ThreadCache> {
+pub struct CpuPool<Cache = ThreadCache> {
     state: Arc<Mutex<State<Cache>>>,
     threads_max: usize,
 }
@@ -57,7 +57,7 @@ impl<Cache: Default + 'static> CpuPool<Cache> {
     ///
     /// # Errors
     /// The error that `work` returns, or an internal error if it panicked.
-    pub(super) async fn run<T: Send + 'static>(
+    pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Cache) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {

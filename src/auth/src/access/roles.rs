@@ -18,7 +18,7 @@ use crate::store::Store;
 use crate::{Call, Error, Page, Reply, existing_organization, unexpected};
 
 #[doc(hidden)]
-pub use crate::compat::names::access_roles::*;
+pub use crate::compat::access_roles::*;
 
 /// An access check: whether a person would be allowed to perform an operation.
 #[derive(Debug)]

@@ -151,7 +151,7 @@ impl<'a> Resource<'a> {
 
 impl Caller {
     /// Returns the caller of an organization's commands over NATS. It has no rights outside that organization.
-    pub(crate) fn ingress(org: &OrgId, role: Role) -> Result<Self, Error> {
+    pub fn ingress(org: &OrgId, role: Role) -> Result<Self, Error> {
         let grant = Grant { role, org_id: Some(org.clone()), app_id: None };
         // No stored token matches this secret, so anything that revalidates the caller fails.
         let id = ScopedId { org: Some(org.clone()), id: "ingress".to_owned() };
@@ -196,7 +196,7 @@ impl Caller {
     }
 
     /// Returns the origin of the caller's commands; `None` for an anonymous caller.
-    pub(crate) fn origin(&self) -> Option<Origin> {
+    pub fn origin(&self) -> Option<Origin> {
         let held = self.named().into_iter().flat_map(|named| &named.grants);
         let administers = held.filter(|held| held.grant.role == Role::PlatformAdmin);
         let bindings = administers.filter_map(|held| held.binding_id.clone()).collect();
@@ -248,7 +248,7 @@ impl Caller {
     }
 
     /// Returns the caller's roles with their scopes.
-    pub(crate) fn grants(&self) -> impl Iterator<Item = &Grant> {
+    pub fn grants(&self) -> impl Iterator<Item = &Grant> {
         self.named().into_iter().flat_map(|named| &named.grants).map(|held| &held.grant)
     }
 }

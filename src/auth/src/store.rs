@@ -6,57 +6,58 @@ use std::time::Duration;
 use peat_gateway_cluster::{Changes, Consistency, KeyDepth, NodeStatus, Tap};
 use peat_gateway_state::command::{IDENTITY_FROM, Idempotency, ORIGIN_FROM, Origin};
 use peat_gateway_state::ids::{Hash32, NodeId};
-use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader};
+use peat_gateway_state::{Actor, Command, Envelope, Outcome, Reader, query};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
 use crate::access::guards::guard_of;
-use crate::{Call, Caller, Cluster, Error, PROPOSAL_TIMEOUT, READ_TIMEOUT, Reply, Snapshot};
+use crate::{Call, Caller, Cluster, Error, Kind, PROPOSAL_TIMEOUT, READ_TIMEOUT, Reply, Snapshot};
 
 /// Reads the state and proposes commands. Cheap to clone.
 ///
 /// It can't change the membership, raise the version or export a snapshot. The resources that do so hold the
 /// [`Cluster`] itself.
 #[derive(Clone)]
-pub(crate) struct Store {
+pub struct Store {
     cluster: Arc<dyn Cluster>,
 }
 
 impl Store {
-    pub(crate) fn new(cluster: Arc<dyn Cluster>) -> Self {
+    /// Wraps a node.
+    pub fn new(cluster: Arc<dyn Cluster>) -> Self {
         Self { cluster }
     }
 
     /// Returns a view with the consistency that the request specifies.
-    pub(crate) async fn read(&self, call: &Call) -> Result<Snapshot, Error> {
+    pub async fn read(&self, call: &Call) -> Result<Snapshot, Error> {
         self.read_with(call.consistency).await
     }
 
     /// Returns a view of this node's applied state, however stale.
-    pub(crate) async fn read_local(&self) -> Result<Snapshot, Error> {
+    pub async fn read_local(&self) -> Result<Snapshot, Error> {
         let consistency = Consistency { stale: true, ..Consistency::default() };
         self.read_with(consistency).await
     }
 
     /// Returns a view of this node's applied state that includes `min_index`.
-    pub(crate) async fn read_since(&self, min_index: u64) -> Result<Snapshot, Error> {
+    pub async fn read_since(&self, min_index: u64) -> Result<Snapshot, Error> {
         let consistency = Consistency { stale: true, min_index, ..Consistency::default() };
         self.read_with(consistency).await
     }
 
     /// Returns a linearizable view, for preparing a write.
-    pub(crate) async fn read_linearizable(&self, min_index: u64) -> Result<Snapshot, Error> {
+    pub async fn read_linearizable(&self, min_index: u64) -> Result<Snapshot, Error> {
         let consistency = Consistency { min_index, ..Consistency::default() };
         self.read_with(consistency).await
     }
 
     /// Returns a view with the given consistency.
-    pub(crate) async fn read_with(&self, consistency: Consistency) -> Result<Snapshot, Error> {
+    pub async fn read_with(&self, consistency: Consistency) -> Result<Snapshot, Error> {
         Ok(self.cluster.read(consistency, READ_TIMEOUT).await?)
     }
 
     /// Runs a long read on a blocking thread, with the consistency that the request specifies.
-    pub(crate) async fn read_blocking<T: Send + 'static>(
+    pub async fn read_blocking<T: Send + 'static>(
         &self,
         call: &Call,
         read: impl FnOnce(&dyn Reader, &Caller) -> Result<T, Error> + Send + 'static,
@@ -66,11 +67,7 @@ impl Store {
     }
 
     /// Proposes a client command, subject to the two-person rule. A rejection is returned as an error.
-    pub(crate) async fn propose(
-        &self,
-        call: &Call,
-        command: Command,
-    ) -> Result<Reply<Outcome>, Error> {
+    pub async fn propose(&self, call: &Call, command: Command) -> Result<Reply<Outcome>, Error> {
         let guard = guard_of(self, &call.caller, &command).await?;
         self.propose_from(
             call,
@@ -81,12 +78,7 @@ impl Store {
     }
 
     /// Wraps a client command, with its origin if the cluster version supports that.
-    pub(crate) fn envelope(
-        &self,
-        call: &Call,
-        command: Command,
-        origin: Option<Origin>,
-    ) -> Envelope {
+    pub fn envelope(&self, call: &Call, command: Command, origin: Option<Origin>) -> Envelope {
         let envelope = Envelope::new(call.actor(), command);
         match origin.filter(|_| self.cluster_version() >= ORIGIN_FROM) {
             Some(origin) => envelope.with_origin(origin),
@@ -95,7 +87,7 @@ impl Store {
     }
 
     /// Proposes a client command with the given origin.
-    pub(crate) async fn propose_from(
+    pub async fn propose_from(
         &self,
         call: &Call,
         command: Command,
@@ -114,10 +106,7 @@ impl Store {
     }
 
     /// Proposes a command with its actor. A rejection is returned as an error.
-    pub(crate) async fn propose_envelope(
-        &self,
-        envelope: &Envelope,
-    ) -> Result<Reply<Outcome>, Error> {
+    pub async fn propose_envelope(&self, envelope: &Envelope) -> Result<Reply<Outcome>, Error> {
         let committed = self.cluster.propose(envelope, PROPOSAL_TIMEOUT).await?;
         match committed.outcome {
             Outcome::Refused(rejection) => Err(rejection.into()),
@@ -126,7 +115,7 @@ impl Store {
     }
 
     /// Proposes a command as this node. Idempotent for the same `batch`.
-    pub(crate) async fn propose_once(&self, batch: &str, command: Command) -> Result<(), Error> {
+    pub async fn propose_once(&self, batch: &str, command: Command) -> Result<(), Error> {
         let request_digest = Hash32(Sha256::digest(batch.as_bytes()).into());
         let idempotency = Idempotency { key: batch.to_owned(), request_digest };
         let envelope =
@@ -135,7 +124,7 @@ impl Store {
     }
 
     /// Returns the actor that represents this node in the audit log.
-    pub(crate) fn node_actor(&self) -> Actor {
+    pub fn node_actor(&self) -> Actor {
         Actor {
             principal: format!("node:{}", self.cluster.node_id()),
             source: String::new(),
@@ -145,52 +134,47 @@ impl Store {
     }
 
     /// Returns the cluster version as applied on this node.
-    pub(crate) fn cluster_version(&self) -> u16 {
+    pub fn cluster_version(&self) -> u16 {
         self.cluster.cluster_version()
     }
 
     /// Returns the last log index that this node has applied.
-    pub(crate) fn applied_index(&self) -> u64 {
+    pub fn applied_index(&self) -> u64 {
         self.cluster.changes().borrow().applied
     }
 
     /// Subscribes to the counters that advance when this node applies entries.
-    pub(crate) fn changes(&self) -> watch::Receiver<Changes> {
+    pub fn changes(&self) -> watch::Receiver<Changes> {
         self.cluster.changes()
     }
 
     /// Returns a feed of the rows written on this node, or `None` if there is no store.
-    pub(crate) fn tap(&self, depth: KeyDepth) -> Option<Tap> {
+    pub fn tap(&self, depth: KeyDepth) -> Option<Tap> {
         self.cluster.tap(depth)
     }
 
     /// Returns this node's ID.
-    pub(crate) fn node_id(&self) -> NodeId {
+    pub fn node_id(&self) -> NodeId {
         self.cluster.node_id()
     }
 
     /// Returns the leader known to this node.
-    pub(crate) fn leader(&self) -> Option<NodeId> {
+    pub fn leader(&self) -> Option<NodeId> {
         self.cluster.leader()
     }
 
     /// Returns the members' IDs and names without contacting them.
-    pub(crate) fn named_members(&self) -> Vec<(NodeId, String)> {
+    pub fn named_members(&self) -> Vec<(NodeId, String)> {
         self.cluster.named_members()
     }
 
     /// Queries one member for its local state. Returns `None` if it doesn't respond.
-    pub(crate) async fn query_member(
-        &self,
-        id: NodeId,
-        query: &str,
-        timeout: Duration,
-    ) -> Option<String> {
+    pub async fn query_member(&self, id: NodeId, query: &str, timeout: Duration) -> Option<String> {
         self.cluster.query_member(id, query, timeout).await
     }
 
     /// Returns this node's peer address and those of the other members, without contacting them.
-    pub(crate) fn peer_addresses(&self) -> (String, Vec<String>) {
+    pub fn peer_addresses(&self) -> (String, Vec<String>) {
         let (mut own, mut others) = (String::new(), Vec::new());
         for (id, address) in self.cluster.peer_addresses() {
             if id == self.node_id() { own = address } else { others.push(address) }
@@ -199,7 +183,24 @@ impl Store {
     }
 
     /// Queries every member for its status.
-    pub(crate) async fn members(&self, timeout: Duration) -> Vec<NodeStatus> {
+    pub async fn members(&self, timeout: Duration) -> Vec<NodeStatus> {
         self.cluster.members(timeout).await
     }
+}
+
+/// Returns the cluster's seal domain.
+pub fn seal_domain(snapshot: &Snapshot) -> Result<[u8; 16], Error> {
+    let settings = query::settings(snapshot.reader())?;
+    settings.map(|settings| settings.seal_domain).ok_or_else(|| {
+        Error::new(
+            Kind::Unavailable,
+            "not_initialized",
+            "the cluster is not initialized yet; try again",
+        )
+    })
+}
+
+/// Builds the internal error for an outcome that doesn't match the proposed command.
+pub fn unexpected(outcome: &Outcome) -> Error {
+    Error::internal(format!("unexpected outcome for the proposed command: {outcome:?}"))
 }

@@ -49,7 +49,7 @@ use super::store::Store;
 use super::{Error, Kind};
 
 #[doc(hidden)]
-pub use crate::compat::names::providers::*;
+pub use crate::compat::providers::*;
 
 /// The part of the node's configuration that concerns identity providers.
 #[derive(Clone, Debug, Default)]

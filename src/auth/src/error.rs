@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use peat_gateway_cluster::{MembershipError, ProposeError, ReadIndexError};
+use peat_gateway_documents as documents;
 use peat_gateway_keys::KeyError;
 use peat_gateway_state::outcome::code;
 use peat_gateway_state::{ReadError, Rejection, RejectionKind};
@@ -251,6 +252,24 @@ impl From<KeyError> for Error {
             }
             KeyError::TooLarge { .. } => Self::new(Kind::TooLarge, "too_large", error.to_string()),
             KeyError::Refused { .. } | KeyError::WrongKey { .. } => Self::internal(error),
+        }
+    }
+}
+
+impl From<documents::Error> for Error {
+    fn from(error: documents::Error) -> Self {
+        match error {
+            documents::Error::UnknownVersion(heads) => {
+                Self::not_found("version of this document with the heads", &heads)
+            }
+            documents::Error::TrimmedVersion(_) => {
+                Self::new(Kind::NotFound, "not_found", error.to_string())
+            }
+            documents::Error::HistoryTooLong => {
+                Self::new(Kind::Conflict, "history_too_long", error.to_string())
+            }
+            documents::Error::Read(error) => error.into(),
+            documents::Error::Internal(cause) => Self::internal(cause),
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::store::Store;
 use crate::{Call, Error, Page, Reply, unexpected};
 
 #[doc(hidden)]
-pub use crate::compat::names::access_api_tokens::*;
+pub use crate::compat::access_api_tokens::*;
 
 pub(super) const DAY_MS: u64 = 86_400_000;
 /// Allowed lifetimes of a secret, in ms.

@@ -25,14 +25,12 @@ use self::organizations::OrganizationCounts;
 use super::formation_ref::FormationRef;
 use super::store::Store;
 use super::{Caller, Error, Kind};
-#[doc(hidden)]
-pub use crate::compat::run_rejection_log as record;
 
 #[doc(hidden)]
-pub use crate::compat::names::rejections::*;
+pub use crate::compat::rejections::*;
 
 /// How long rejections are aggregated before they are written.
-pub(super) const WINDOW: Duration = Duration::from_secs(60);
+pub const WINDOW: Duration = Duration::from_secs(60);
 /// Timeout for the final flush when the node drains.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of separate counters per source. Further rejections share one counter, so that a single
@@ -194,7 +192,7 @@ impl RejectionLog {
     }
 
     /// Whether the cluster version supports details in rejection records.
-    pub(crate) fn stores_details(&self) -> bool {
+    pub fn stores_details(&self) -> bool {
         self.store.cluster_version() >= ORIGIN_FROM
     }
 
@@ -303,7 +301,7 @@ impl RejectionLog {
 
 /// Splits the target of a rejected device request, such as `peat/enroll/1 acme/alpha`, into the operation, the
 /// organization and the formation.
-pub(crate) fn device_target(target: &str) -> Option<(&str, &str, &str)> {
+pub fn device_target(target: &str) -> Option<(&str, &str, &str)> {
     let (operation, formation) = target.rsplit_once(' ')?;
     let (org, app) = formation.split_once('/')?;
     (!org.is_empty()).then_some((operation, org, app))

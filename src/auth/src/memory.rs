@@ -86,7 +86,7 @@ pub struct Memory {
     /// While set, proposals fail because the disk is full.
     pub(crate) has_no_space: AtomicBool,
     /// The number of reads for which a real node would have contacted the leader.
-    pub(crate) linearizable_reads: AtomicU64,
+    pub linearizable_reads: AtomicU64,
 }
 
 /// Returns the wall-clock time for stamping entries, because certificates are issued using the same clock.
@@ -102,7 +102,7 @@ impl Memory {
     }
 
     /// Starts an initialized cluster with the given key check.
-    pub(crate) fn start_with(key_check: Vec<u8>) -> Self {
+    pub fn start_with(key_check: Vec<u8>) -> Self {
         let mut memory = Self {
             state: Mutex::new(State {
                 rows: Rows::default(),

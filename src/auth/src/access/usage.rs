@@ -87,7 +87,7 @@ impl Authenticator {
     }
 
     /// Returns the warning of [`Authenticator::admin_token_notice`] as a problem.
-    pub(crate) async fn admin_token_problem(&self) -> Option<Problem> {
+    pub async fn admin_token_problem(&self) -> Option<Problem> {
         let used_at = self.usage.admin_token_used_at.load(Ordering::Relaxed);
         let ago_ms = unix_ms().saturating_sub(used_at);
         if ago_ms >= NOTICE_MS {

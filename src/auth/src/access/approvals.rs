@@ -10,8 +10,8 @@ use peat_gateway_state::{Outcome, Reader, query};
 use super::guards::operation_of;
 use super::{Caller, Operation, Resource, SignedIn, authorize};
 use crate::providers::{Definition, Protocol};
+use crate::retention::check_retention;
 use crate::store::Store;
-use crate::unit_checks::check_retention;
 use crate::{Call, Error, Kind, Reply, Snapshot, existing_organization, org_id, unexpected};
 
 /// Maximum size in bytes of the description of a change.

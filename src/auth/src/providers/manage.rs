@@ -39,7 +39,7 @@ impl Providers {
     }
 
     /// Returns the command that creates an OpenID provider of the single-node gateway.
-    pub(crate) async fn import_command(
+    pub async fn import_command(
         &self,
         call: &Call,
         org: &OrgId,

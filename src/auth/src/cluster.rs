@@ -38,7 +38,7 @@ impl Snapshot {
     }
 
     /// Runs a read on a blocking thread. Use it for reads that would otherwise delay other requests.
-    pub(super) async fn read_long<T: Send + 'static>(
+    pub async fn read_long<T: Send + 'static>(
         self,
         read: impl FnOnce(&dyn Reader) -> Result<T, super::Error> + Send + 'static,
     ) -> Result<super::Reply<T>, super::Error> {

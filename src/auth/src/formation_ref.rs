@@ -6,13 +6,16 @@ use peat_gateway_state::{ReadError, Reader, query};
 
 use super::access::{Operation, Resource, authorize};
 use super::store::Store;
-use super::{Call, Error, Page, Reply, Snapshot, existing_organization};
+use super::{Call, Error, Page, Reply, Snapshot};
 
 /// The validated IDs of an organization and one of its formations.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct FormationRef {
-    pub(super) org: OrgId,
-    pub(super) app: AppId,
+#[non_exhaustive]
+pub struct FormationRef {
+    /// The organization's ID.
+    pub org: OrgId,
+    /// The formation's ID.
+    pub app: AppId,
 }
 
 /// A query for a limited number of an organization's rows after a key.
@@ -23,30 +26,44 @@ type InFormation<K, T> =
     fn(&dyn Reader, &OrgId, &AppId, Option<&K>, usize) -> Result<Vec<T>, ReadError>;
 
 impl FormationRef {
+    /// Combines two validated IDs.
+    pub fn new(org: OrgId, app: AppId) -> Self {
+        Self { org, app }
+    }
+
     /// Parses both IDs from a path. A malformed ID is reported as not found.
-    pub(super) fn parse(org: &str, app: &str) -> Result<Self, Error> {
+    pub fn parse(org: &str, app: &str) -> Result<Self, Error> {
         Ok(Self { org: org_id(org)?, app: app_id(app)? })
     }
 
-    pub(super) fn formation(&self, snapshot: &Snapshot) -> Result<Formation, Error> {
+    /// Returns the formation's record, or `not_found`.
+    pub fn formation(&self, snapshot: &Snapshot) -> Result<Formation, Error> {
         query::formation(snapshot.reader(), &self.org, &self.app)?
             .ok_or_else(|| Error::not_found("formation", self.app.as_str()))
     }
 }
 
 /// Parses an organization ID from a path. A malformed ID is reported as not found.
-pub(super) fn org_id(text: &str) -> Result<OrgId, Error> {
+pub fn org_id(text: &str) -> Result<OrgId, Error> {
     OrgId::parse(text).map_err(|_| Error::not_found("organization", text))
 }
 
 /// Parses a formation ID from a path. A malformed ID is reported as not found.
-pub(super) fn app_id(text: &str) -> Result<AppId, Error> {
+pub fn app_id(text: &str) -> Result<AppId, Error> {
     AppId::parse(text).map_err(|_| Error::not_found("formation", text))
+}
+
+/// Fails if the organization doesn't exist in this view.
+pub fn existing_organization(snapshot: &Snapshot, org: &OrgId) -> Result<(), Error> {
+    match query::organization(snapshot.reader(), org)? {
+        Some(_) => Ok(()),
+        None => Err(Error::not_found("organization", org.as_str())),
+    }
 }
 
 impl Store {
     /// Returns a page of an organization's records.
-    pub(super) async fn page_of_organization<K, T>(
+    pub async fn page_of_organization<K, T>(
         &self,
         (call, operation): (&Call, Operation),
         org: &str,
@@ -62,7 +79,7 @@ impl Store {
     }
 
     /// Returns a page of a formation's records.
-    pub(super) async fn page_of_formation<K, T>(
+    pub async fn page_of_formation<K, T>(
         &self,
         (call, operation): (&Call, Operation),
         (org, app): (&str, &str),
