@@ -26,8 +26,9 @@ const WORDS: [&str; 13] = [
 /// Crates that match [`WORDS`] but are an allocator or the hasher of a hash table.
 const UNRELATED: [&str; 5] = ["foldhash", "libmimalloc-sys", "mimalloc", "rustc-hash", "siphasher"];
 /// The ways to give the `rsa` crate a private key, directly or through the libraries that use it.
-const RSA_PRIVATE_KEY_APIS: [&str; 7] = [
+const RSA_PRIVATE_KEY_APIS: [&str; 8] = [
     "RsaPrivateKey",
+    "PrivateSigningKey",
     "pkcs1v15::SigningKey",
     "pss::SigningKey",
     "EncodingKey",

@@ -1,10 +1,14 @@
 //! Verifies the tokens that users and machines present directly: by signature, or by introspection.
 
+use openidconnect::core::CoreTokenType;
+use openidconnect::{AccessToken, IntrospectionUrl, TokenIntrospectionResponse};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::claims::{Audience, VerifiedClaims};
+use super::client::typed_url;
 use super::discovery::{Metadata, endpoint};
+use super::responses::Expected;
 use super::token::{text, texts};
 use super::{Checker, Token, assurance};
 use crate::{Claims, Error, Identity};
@@ -100,14 +104,18 @@ impl Checker {
     ) -> Result<Claims, Error> {
         let url = endpoint(metadata.introspection_endpoint.as_deref(), "introspection")
             .map_err(|why| Error::Refused(format!("the token {problem}, and {why}")))?;
-        let form = [("token", token), ("token_type_hint", "access_token")];
-        let mut claims = self.post(metadata, url, &form).await??;
-        let is_bearer = text(&claims, "token_type")
-            .is_none_or(|kind| kind.eq_ignore_ascii_case("bearer") || kind == "access_token");
-        if !is_bearer || !claims.get("active").is_some_and(|active| active == true) {
+        let (client, transport) =
+            self.authenticated(self.method(metadata), metadata, url, Expected::Introspection)?;
+        let client = client.set_introspection_url(typed_url(IntrospectionUrl::new, url)?);
+        let token = AccessToken::new(token.to_owned());
+        let request = client.introspect(&token).set_token_type_hint("access_token");
+        let response =
+            request.request_async(&transport).await.map_err(|error| transport.error(error))?;
+        if !response.active() || response.token_type() != Some(&CoreTokenType::Bearer) {
             let why = "the provider reports that this is not an active access token: get a new one";
             return Err(Error::Refused(why.to_owned()));
         }
+        let mut claims = response.extra_fields().original.clone();
         // These claims are optional. Subject and audience default to the client to which the token
         // was issued.
         let client = claims.get("client_id").cloned().unwrap_or_default();

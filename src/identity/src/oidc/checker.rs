@@ -46,7 +46,7 @@ impl Checker {
     /// Verifies a logout token that the provider has posted.
     pub async fn verify_logout(&self, token: &str, now_ms: u64) -> Result<Logout, Error> {
         let VerifiedClaims { claims, proof_hash, valid_until_ms, .. } =
-            self.verify_for_client(token, now_ms).await?;
+            self.verify_for_client(token, None, now_ms).await?;
         let subject_claim = self.settings.subject_claim.as_deref().unwrap_or("sub");
         let [subject, session] =
             [subject_claim, "sid"].map(|name| text(&claims, name).map(str::to_owned));
@@ -59,26 +59,7 @@ impl Checker {
         Ok(Logout { subject, session, proof_hash, valid_until_ms })
     }
 
-    /// Verifies an ID token or logout token. The audience of both is the client itself.
-    pub(super) async fn verify_for_client(
-        &self,
-        token: &str,
-        now_ms: u64,
-    ) -> Result<VerifiedClaims, Error> {
-        let token = Token::read(token).ok_or_else(|| {
-            Error::Refused("the provider's token is missing or is not a signed JWT".to_owned())
-        })?;
-        let client = &self.settings.client_id;
-        let checked = self.checked(token, Audience::Client, now_ms).await?;
-        if text(&checked.claims, "azp").is_some_and(|party| party != client) {
-            return Err(Error::Refused(
-                "the token was issued to another client (`azp`)".to_owned(),
-            ));
-        }
-        Ok(checked)
-    }
-
-    /// Verifies a token's signature, issuer, audience and timestamps.
+    /// Verifies a token's signature, and then its claims with [`VerifiedClaims::new`].
     pub(super) async fn checked(
         &self,
         token: Token,

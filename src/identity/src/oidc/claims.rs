@@ -19,7 +19,7 @@ const USERNAME: &str = "preferred_username";
 /// Whom a token must be issued for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Audience {
-    /// The gateway as the provider's client: ID tokens and logout tokens.
+    /// The gateway as the provider's client: ID tokens and logout tokens, whose audience `id_token` checks.
     Client,
     /// The gateway's API.
     Api,
@@ -35,7 +35,7 @@ pub(super) struct VerifiedClaims {
 }
 
 impl VerifiedClaims {
-    /// Validates the issuer, audience and timestamps.
+    /// Validates the issuer, the timestamps and, for the API, the audience.
     pub(super) fn new(
         claims: Claims,
         proof_hash: [u8; 32],
@@ -53,20 +53,9 @@ impl VerifiedClaims {
                 format!("the token's issuer is {}, not {}", quoted(issuer), settings.issuer_url);
             return Err(Error::Refused(why));
         }
-        let is_accepted = |named: &str| match audience {
-            Audience::Client => named == settings.client_id,
-            Audience::Api => settings.accepts_audience(named),
-        };
-        if !texts(claims.get("aud")).any(is_accepted) {
-            let audiences = match audience {
-                Audience::Client => std::slice::from_ref(&settings.client_id),
-                Audience::Api => settings.accepted_audiences(),
-            };
-            return Err(Error::Refused(format!(
-                "the token's audience is {}: configure the provider to add {} to `aud`",
-                quoted(&texts(claims.get("aud")).collect::<Vec<_>>().join(", ")),
-                audiences.join(" or ")
-            )));
+        let is_accepted = |named| settings.accepts_audience(named);
+        if audience == Audience::Api && !texts(claims.get("aud")).any(is_accepted) {
+            return Err(wrong_audience(&claims, &settings.accepted_audiences().join(" or ")));
         }
         let valid_until_ms = check_times(&claims, settings.clock_skew_ms(), now_ms)?;
         // Users can't change these claims at these providers. Elsewhere, they may be able to.
@@ -151,6 +140,13 @@ impl VerifiedClaims {
         let groups = texts(groups(&claims, settings)).map(str::to_owned).collect();
         Ok(Identity { subject, name, groups, claims, proof_hash, valid_until_ms })
     }
+}
+
+pub(super) fn wrong_audience(claims: &Claims, expected: &str) -> Error {
+    Error::Refused(format!(
+        "the token's audience is {}: configure the provider to add {expected} to `aud`",
+        quoted(&texts(claims.get("aud")).collect::<Vec<_>>().join(", ")),
+    ))
 }
 
 /// Validates the timestamps, and returns the time at which the token stops being accepted.

@@ -1,47 +1,50 @@
-//! Requests to a provider's endpoints, authenticated as the gateway's client (OpenID Connect Core §9).
+//! Configures the `openidconnect` client, and how it authenticates to a provider (OpenID Connect Core §9).
 
 use std::time::SystemTime;
 
-use reqwest::header::{ACCEPT, CONTENT_TYPE};
-use reqwest::{RequestBuilder, StatusCode};
+use openidconnect::core::{
+    CoreAuthDisplay, CoreAuthPrompt, CoreErrorResponseType, CoreGenderClaim, CoreJsonWebKey,
+    CoreJweContentEncryptionAlgorithm, CoreRevocableToken, CoreRevocationErrorResponse,
+    CoreTokenType,
+};
+use openidconnect::url::ParseError;
+use openidconnect::{
+    AuthType, ClientId, ClientSecret, EmptyAdditionalClaims, EndpointNotSet, EndpointSet,
+    IssuerUrl, JsonWebKeySet, StandardErrorResponse, StandardTokenIntrospectionResponse, TokenUrl,
+};
 use ring::rand::{SecureRandom, SystemRandom};
 use serde_json::{Value, json};
 
-use super::claims::quoted;
-use super::discovery::{Metadata, RESPONSE_BYTES_MAX, endpoint};
-use super::token::text;
-use super::{Checker, ClientAuth, ClientKey};
-use crate::{Claims, Error};
+use super::discovery::{Metadata, endpoint};
+use super::responses::{Expected, Extension, TokenResponse};
+use super::transport::Transport;
+use super::{Checker, ClientAuth, ClientKey, Settings};
+use crate::Error;
 
 const ASSERTION_TYPE: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
 /// How long a client assertion is valid. Entra ID recommends at most ten minutes.
 const ASSERTION_LIFE_S: u64 = 300;
 
-/// An error response from the provider (RFC 6749 §5.2).
-pub(super) struct ErrorResponse {
-    pub(super) code: String,
-    pub(super) description: String,
-}
-
-impl ErrorResponse {
-    /// Whether the provider rejected the client, rather than the request.
-    pub(super) fn rejects_client(&self) -> bool {
-        matches!(self.code.as_str(), "invalid_client" | "unauthorized_client")
-    }
-}
-
-impl From<ErrorResponse> for Error {
-    fn from(response: ErrorResponse) -> Self {
-        let ErrorResponse { code, description } = &response;
-        let message = quoted(format!("{code}: {description}").trim_end_matches([':', ' ']));
-        match response.rejects_client() {
-            true => Self::Misconfigured(format!(
-                "the provider rejected the gateway with {message}: check client_id, client_secret and the client's flows"
-            )),
-            false => Self::Refused(format!("the provider returned {message}")),
-        }
-    }
-}
+/// The library's `CoreClient`, with responses that keep the provider's own members.
+pub(super) type Client<HasTokenUrl = EndpointNotSet> = openidconnect::Client<
+    EmptyAdditionalClaims,
+    CoreAuthDisplay,
+    CoreGenderClaim,
+    CoreJweContentEncryptionAlgorithm,
+    CoreJsonWebKey,
+    CoreAuthPrompt,
+    StandardErrorResponse<CoreErrorResponseType>,
+    TokenResponse,
+    StandardTokenIntrospectionResponse<Extension, CoreTokenType>,
+    CoreRevocableToken,
+    CoreRevocationErrorResponse,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    HasTokenUrl,
+    EndpointNotSet,
+>;
 
 /// How one request identifies the client.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -58,20 +61,21 @@ pub(super) enum Method {
     Assertion,
 }
 
+impl Settings {
+    /// Returns a client without credentials or endpoints. Each flow adds the one endpoint that it uses, so that a
+    /// missing or malformed one doesn't affect the others.
+    pub(super) fn client(&self) -> Result<Client, Error> {
+        let issuer = typed_url(IssuerUrl::new, &self.issuer_url)?;
+        let id = ClientId::new(self.client_id.clone());
+        // The flows add `openid` together with the configured scopes.
+        Ok(Client::new(id, issuer, JsonWebKeySet::default()).disable_openid_scope())
+    }
+}
+
 impl Checker {
     /// Returns the gateway's public key as a JWK Set, or `None` unless it authenticates with `private_key_jwt`.
     pub fn client_key_set(&self) -> Option<Value> {
         self.key.as_ref().ok()?.as_ref().map(ClientKey::key_set)
-    }
-
-    /// Posts a form, authenticated as the gateway's client. The inner error is the provider's error response.
-    pub(super) async fn post(
-        &self,
-        metadata: &Metadata,
-        url: &str,
-        form: &[(&str, &str)],
-    ) -> Result<Result<Claims, ErrorResponse>, Error> {
-        self.post_with(self.method(metadata), metadata, url, form).await
     }
 
     /// Returns the configured method. The default is HTTP Basic, unless the provider lists only other methods
@@ -88,63 +92,44 @@ impl Checker {
         }
     }
 
-    pub(super) async fn post_with(
+    /// Prepares one authenticated request to the token endpoint.
+    pub(super) fn token_client(
+        &self,
+        method: Method,
+        metadata: &Metadata,
+    ) -> Result<(Client<EndpointSet>, Transport), Error> {
+        let url = endpoint(metadata.token_endpoint.as_deref(), "tokens")?;
+        let (client, transport) = self.authenticated(method, metadata, url, Expected::Tokens)?;
+        Ok((client.set_token_uri(typed_url(TokenUrl::new, url)?), transport))
+    }
+
+    /// Prepares one authenticated request to `url`.
+    pub(super) fn authenticated(
         &self,
         method: Method,
         metadata: &Metadata,
         url: &str,
-        form: &[(&str, &str)],
-    ) -> Result<Result<Claims, ErrorResponse>, Error> {
-        let assertion = self.assertion(method, metadata, url)?;
-        let request = self.authenticated(method, assertion.as_deref(), url, form);
-        let (status, response) = self.send(url, request).await?;
-        let Some(response) = response else {
-            return Err(Error::Misconfigured(format!("{url} returned {status} without JSON")));
+        expected: Expected,
+    ) -> Result<(Client, Transport), Error> {
+        let secret = || ClientSecret::new(self.secret.as_deref().cloned().unwrap_or_default());
+        let client = self.settings.client()?;
+        let client = match method {
+            // With an assertion, the secret is a private key, which must not be sent.
+            Method::Public | Method::Assertion => client,
+            Method::Basic | Method::BasicWithClientId => client.set_client_secret(secret()),
+            Method::Post => client.set_client_secret(secret()).set_auth_type(AuthType::RequestBody),
         };
-        if status.is_success() && !response.contains_key("error") {
-            return Ok(Ok(response));
+        let mut transport = Transport::new(&self.fetcher, url, expected);
+        let assertion = self.assertion(method, metadata, url)?;
+        if let Some(assertion) = &assertion {
+            transport.parameters.push(("client_assertion_type", ASSERTION_TYPE.to_owned()));
+            transport.parameters.push(("client_assertion", assertion.clone()));
         }
-        // A provider's error may echo the client's credential, and the error is shown to unauthenticated callers.
-        let secret = self.secret.as_deref();
-        let credential = assertion.as_ref().or(secret);
-        let [code, description] = ["error", "error_description"].map(|name| {
-            let message = text(&response, name).unwrap_or_default();
-            credential.map_or_else(|| message.to_owned(), |secret| message.replace(secret, "…"))
-        });
-        Ok(Err(ErrorResponse { code, description }))
-    }
-
-    fn authenticated(
-        &self,
-        method: Method,
-        assertion: Option<&str>,
-        url: &str,
-        form: &[(&str, &str)],
-    ) -> RequestBuilder {
-        let encoded =
-            |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
-        let client_id = &self.settings.client_id;
-        let secret = self.secret.as_deref().map_or("", String::as_str);
-        let mut request = self.fetcher.post(url);
-        let mut body = form_urlencoded::Serializer::new(String::new());
-        body.extend_pairs(form);
-        if method != Method::Basic {
-            body.append_pair("client_id", client_id);
+        if method == Method::BasicWithClientId {
+            transport.parameters.push(("client_id", self.settings.client_id.clone()));
         }
-        match method {
-            Method::Public => {}
-            Method::Basic | Method::BasicWithClientId => {
-                request = request.basic_auth(encoded(client_id), Some(encoded(secret)));
-            }
-            Method::Post => {
-                body.append_pair("client_secret", secret);
-            }
-            Method::Assertion => {
-                body.append_pair("client_assertion_type", ASSERTION_TYPE);
-                body.append_pair("client_assertion", assertion.unwrap_or_default());
-            }
-        }
-        request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(body.finish())
+        transport.redacted = assertion.map(Into::into).or_else(|| self.secret.clone());
+        Ok((client, transport))
     }
 
     /// Signs a single-use assertion for a request to `url`, if the method needs one.
@@ -193,20 +178,15 @@ impl Checker {
         })?;
         Ok(Some(signed))
     }
+}
 
-    /// Sends a request, and returns the status and the body if it is a JSON object.
-    pub(super) async fn send(
-        &self,
-        url: &str,
-        request: RequestBuilder,
-    ) -> Result<(StatusCode, Option<Claims>), Error> {
-        let request = request.header(ACCEPT, "application/json");
-        let (status, body) = self.fetcher.send(request, RESPONSE_BYTES_MAX).await?;
-        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
-            return Err(Error::Unavailable(format!("{url} returned {status}")));
-        }
-        Ok((status, serde_json::from_slice(&body).ok()))
-    }
+/// Parses a URL into one of the library's types, which keep its spelling: providers compare redirect URIs as strings.
+pub(super) fn typed_url<T>(
+    new: fn(String) -> Result<T, ParseError>,
+    url: &str,
+) -> Result<T, Error> {
+    new(url.to_owned())
+        .map_err(|error| Error::Misconfigured(format!("a URL is malformed: {error}")))
 }
 
 pub(super) fn unix_s() -> u64 {

@@ -3,17 +3,26 @@
 //! PKCE isn't part of this flow, but Keycloak requires it if the client does. Nodes keep no state for a sign-in, so
 //! the verifier then travels in the code that the device polls with: `pkce.VERIFIER.CODE`.
 
-use ring::rand::{SecureRandom, SystemRandom};
-use serde_json::Value;
+use std::convert::Infallible;
+use std::future::pending;
+use std::pin::Pin;
+
+use openidconnect::core::CoreDeviceAuthorizationResponse;
+use openidconnect::{
+    AsyncHttpClient, DeviceAuthorizationUrl, HttpRequest, HttpResponse, PkceCodeChallenge, Scope,
+};
+use serde_json::json;
 use sha2::{Digest, Sha256};
+use tokio::sync::mpsc;
 
-use super::client::{ErrorResponse, Method};
+use super::client::{Method, typed_url};
 use super::discovery::{Metadata, endpoint};
-use super::flows::{Grant, challenge, scope};
+use super::flows::{Grant, scope};
+use super::responses::{Expected, Extension, TokenResponse, UNUSED_URL};
+use super::transport::{RequestError, Transport};
 use super::{Checker, Tokens, assurance};
-use crate::{Claims, DeviceCode, Error, Identity, PollResult};
+use crate::{DeviceCode, Error, Identity, PollResult};
 
-const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 const PKCE_PREFIX: &str = "pkce.";
 
 impl Checker {
@@ -26,24 +35,16 @@ impl Checker {
         &self,
         metadata: &Metadata,
     ) -> Result<DeviceCode, Error> {
-        let url = endpoint(metadata.device_authorization_endpoint.as_deref(), "device codes")?;
-        let (scope, required) = (scope(&self.settings), assurance::parameters(&self.settings));
-        let mut form = vec![("scope", scope.as_str())];
-        form.extend(required.iter().map(|(name, value)| (*name, value.as_str())));
         // Trying without PKCE first keeps the code usable on nodes of earlier releases during an upgrade.
-        match self.post_for_device(metadata, url, &form).await? {
-            Ok(response) => return read_device_code(url, response),
-            Err(denial) if denial.rejects_client() => return Err(denial.into()),
-            Err(_) => {}
+        let request = |method| self.authorize_device(method, metadata, None);
+        match self.with_accepted_method(metadata, request).await {
+            Err(error @ RequestError::Rejected { .. }) if !error.rejects_client() => {}
+            result => return Ok(result?),
         }
-        let mut verifier = [0; 32];
-        SystemRandom::new().fill(&mut verifier).map_err(|_| {
-            Error::Unavailable("the system's random number generator failed".to_owned())
-        })?;
-        let challenge = challenge(verifier);
-        form.extend([("code_challenge", challenge.as_str()), ("code_challenge_method", "S256")]);
-        let code = read_device_code(url, self.post_for_device(metadata, url, &form).await??)?;
-        let device_code = format!("{PKCE_PREFIX}{}.{}", hex::encode(verifier), code.device_code);
+        let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
+        let request = |method| self.authorize_device(method, metadata, Some(&challenge));
+        let code = self.with_accepted_method(metadata, request).await?;
+        let device_code = format!("{PKCE_PREFIX}{}.{}", verifier.secret(), code.device_code);
         Ok(DeviceCode { device_code, ..code })
     }
 
@@ -67,9 +68,9 @@ impl Checker {
         let url = endpoint(metadata.token_endpoint.as_deref(), "tokens")?;
         let with_pkce = device_code.strip_prefix(PKCE_PREFIX).and_then(|rest| rest.split_once('.'));
         let device_code = with_pkce.map_or(device_code, |(_, code)| code);
-        let mut form = vec![("grant_type", DEVICE_GRANT), ("device_code", device_code)];
-        form.extend(with_pkce.map(|(verifier, _)| ("code_verifier", verifier)));
-        match self.post_for_device(metadata, url, &form).await? {
+        let verifier = with_pkce.map(|(verifier, _)| verifier);
+        let request = |method| self.poll_once(method, metadata, device_code, verifier);
+        match self.with_accepted_method(metadata, request).await {
             Ok(tokens) => {
                 let identity = self.identify(metadata, &tokens, Grant::DeviceCode, now_ms).await?;
                 // The code is the single-use credential. ID tokens without a `jti` are identical if they are issued
@@ -77,19 +78,87 @@ impl Checker {
                 let proof_hash = Sha256::digest(format!("{url} {device_code}")).into();
                 Ok(PollResult::Done((Identity { proof_hash, ..identity }, Tokens::of(&tokens))))
             }
-            Err(denial) if denial.code == "authorization_pending" => Ok(PollResult::Pending),
-            Err(denial) if denial.code == "slow_down" => Ok(PollResult::SlowDown),
-            Err(denial) => Err(denial.into()),
+            Err(error) if error.has_code("authorization_pending") => Ok(PollResult::Pending),
+            Err(error) if error.has_code("slow_down") => Ok(PollResult::SlowDown),
+            Err(error) => Err(error.into()),
         }
     }
 
-    /// Posts a form with `client_id`, trying each way of authenticating until the provider accepts the client.
-    async fn post_for_device(
+    async fn authorize_device(
+        &self,
+        method: Method,
+        metadata: &Metadata,
+        challenge: Option<&PkceCodeChallenge>,
+    ) -> Result<DeviceCode, RequestError> {
+        let url = endpoint(metadata.device_authorization_endpoint.as_deref(), "device codes")?;
+        let (client, transport) =
+            self.authenticated(method, metadata, url, Expected::DeviceCode)?;
+        let client =
+            client.set_device_authorization_url(typed_url(DeviceAuthorizationUrl::new, url)?);
+        let mut request =
+            client.exchange_device_code().add_scope(Scope::new(scope(&self.settings)));
+        for (name, value) in assurance::parameters(&self.settings) {
+            request = request.add_extra_param(name, value);
+        }
+        if let Some(challenge) = challenge {
+            request = request
+                .add_extra_param("code_challenge", challenge.as_str())
+                .add_extra_param("code_challenge_method", challenge.method().as_str());
+        }
+        let response = request.request_async::<_, Extension>(&transport).await;
+        let response = response.map_err(|error| transport.error(error))?;
+        // AD FS sends both spellings.
+        let page = ["verification_uri", "verification_url"]
+            .into_iter()
+            .find_map(|name| response.extra_fields().original.get(name)?.as_str());
+        Ok(DeviceCode {
+            device_code: response.device_code().secret().clone(),
+            user_code: response.user_code().secret().clone(),
+            verification_uri: page.ok_or_else(|| transport.unexpected_response())?.to_owned(),
+            verification_uri_complete: response
+                .verification_uri_complete()
+                .map(|uri| uri.secret().clone()),
+            expires_in: response.expires_in().as_secs(),
+            interval: response.interval().as_secs(),
+        })
+    }
+
+    /// Sends one token request. The library would retry until the code expires, but here the device retries, possibly
+    /// on another node. The first error therefore cancels the library's loop.
+    async fn poll_once(
+        &self,
+        method: Method,
+        metadata: &Metadata,
+        device_code: &str,
+        verifier: Option<&str>,
+    ) -> Result<TokenResponse, RequestError> {
+        let (client, transport) = self.token_client(method, metadata)?;
+        // Only the code is sent, and the provider knows when it expires.
+        let authorization = json!({
+            "device_code": device_code, "user_code": "", "verification_uri": UNUSED_URL, "expires_in": u32::MAX,
+        });
+        let authorization: CoreDeviceAuthorizationResponse =
+            serde_json::from_value(authorization).expect("any string is a valid device code");
+        let mut request = client.exchange_device_access_token(&authorization);
+        if let Some(verifier) = verifier {
+            request = request.add_extra_param("code_verifier", verifier);
+        }
+        let (errors, mut first_error) = mpsc::channel(1);
+        let single = SingleAttempt { transport, errors };
+        tokio::select! {
+            tokens = request.request_async(&single, tokio::time::sleep, None) => {
+                tokens.map_err(|_| single.transport.unexpected_response())
+            }
+            Some(error) = first_error.recv() => Err(error),
+        }
+    }
+
+    /// Sends a request with `client_id`, trying each way of authenticating until the provider accepts the client.
+    async fn with_accepted_method<T, F: Future<Output = Result<T, RequestError>>>(
         &self,
         metadata: &Metadata,
-        url: &str,
-        form: &[(&str, &str)],
-    ) -> Result<Result<Claims, ErrorResponse>, Error> {
+        request: impl Fn(Method) -> F,
+    ) -> Result<T, RequestError> {
         let may_post = self.settings.client_auth.is_none()
             && metadata.supports_client_auth("client_secret_post") == Some(true);
         let (first, mut others) = match self.method(metadata) {
@@ -104,35 +173,43 @@ impl Checker {
         if first != Method::Public && metadata.is_microsoft(&self.settings) {
             others.push(Method::Public);
         }
-        let mut response = self.post_with(first, metadata, url, form).await?;
+        let mut response = Box::pin(request(first)).await;
         for method in others {
             let Err(denial) = &response else { break };
             // A provider may count the client ID in the form as a second credential, and the request as invalid.
             if denial.rejects_client()
-                || (method == Method::Post && denial.code == "invalid_request")
+                || (method == Method::Post && denial.has_code("invalid_request"))
             {
-                let next = self.post_with(method, metadata, url, form).await?;
-                if !next.as_ref().is_err_and(ErrorResponse::rejects_client) {
+                let next = Box::pin(request(method)).await;
+                if !next.as_ref().is_err_and(RequestError::rejects_client) {
                     response = next;
                 }
             }
         }
-        Ok(response)
+        response
     }
 }
 
-fn read_device_code(url: &str, mut response: Claims) -> Result<DeviceCode, Error> {
-    // Microsoft's version 1.0 endpoints send numbers as strings.
-    for name in ["expires_in", "interval"] {
-        let number = response.get(name).and_then(Value::as_str).map(str::parse::<u64>);
-        if let Some(Ok(number)) = number {
-            response.insert(name.to_owned(), number.into());
-        }
+/// A transport that reports an error on a channel instead of returning it, so that the library can't retry.
+struct SingleAttempt {
+    transport: Transport,
+    errors: mpsc::Sender<RequestError>,
+}
+
+impl AsyncHttpClient<'_> for SingleAttempt {
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<HttpResponse, Infallible>> + Send>>;
+
+    fn call(&self, request: HttpRequest) -> Self::Future {
+        let (response, errors) = (self.transport.call(request), self.errors.clone());
+        Box::pin(async move {
+            match response.await {
+                Ok(response) => Ok(response),
+                Err(error) => {
+                    errors.send(error).await.ok();
+                    pending().await
+                }
+            }
+        })
     }
-    // AD FS sends both spellings, which the alias would reject as a duplicate.
-    if response.contains_key("verification_uri") {
-        response.remove("verification_url");
-    }
-    serde_json::from_value(response.into())
-        .map_err(|_| Error::Misconfigured(format!("{url} did not return a device code")))
 }

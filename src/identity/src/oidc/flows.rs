@@ -1,13 +1,20 @@
 //! The authorization code flow with PKCE, the token response that ends every flow, and RP-initiated logout.
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use reqwest::{StatusCode, Url};
-use sha2::{Digest, Sha256};
+use openidconnect::core::{CoreAuthenticationFlow, CoreGenderClaim};
+use openidconnect::{
+    AccessToken, AuthUrl, AuthorizationCode, ClientId, CsrfToken, EndSessionUrl, LogoutRequest,
+    Nonce, OAuth2TokenResponse, PkceCodeChallenge, PkceCodeVerifier, PostLogoutRedirectUrl,
+    RedirectUrl, Scope, UserInfoError, UserInfoUrl,
+};
+use reqwest::Url;
+use reqwest::header::HeaderValue;
 
 use super::claims::{VerifiedClaims, quoted};
+use super::client::typed_url;
 use super::discovery::{Metadata, endpoint};
+use super::responses::{Expected, Extension, TokenResponse};
 use super::token::text;
+use super::transport::{RequestError, Transport};
 use super::{Attempt, Checker, Settings, Tokens, assurance};
 use crate::{Claims, Error, Identity, withheld};
 
@@ -74,12 +81,14 @@ impl Checker {
             return Ok(None);
         }
         let metadata = &self.discovery.current().await?.metadata;
-        let mut url = parse_url(endpoint(metadata.end_session_endpoint(), "logout")?)?;
+        let page = endpoint(metadata.end_session_endpoint(), "logout")?;
+        let mut url = LogoutRequest::from(typed_url(EndSessionUrl::new, page)?)
+            .set_client_id(ClientId::new(self.settings.client_id.clone()))
+            .set_post_logout_redirect_uri(typed_url(PostLogoutRedirectUrl::new, return_to)?)
+            .http_get_url();
+        // `set_id_token_hint` takes only tokens that the library can parse.
         let hint = id_token.filter(|token| token.len() <= LOGOUT_HINT_BYTES_MAX);
-        url.query_pairs_mut()
-            .append_pair("client_id", &self.settings.client_id)
-            .append_pair("post_logout_redirect_uri", return_to)
-            .extend_pairs(hint.map(|token| ("id_token_hint", token)));
+        url.query_pairs_mut().extend_pairs(hint.map(|token| ("id_token_hint", token)));
         Ok(Some(url.into()))
     }
 
@@ -89,37 +98,36 @@ impl Checker {
         code: &str,
         redirect_uri: &str,
         verifier: [u8; 32],
-    ) -> Result<Claims, Error> {
-        let url = endpoint(metadata.token_endpoint.as_deref(), "tokens")?;
-        let form = [
-            ("grant_type", "authorization_code"),
-            ("code", code),
-            ("redirect_uri", redirect_uri),
-            ("code_verifier", &hex::encode(verifier)),
-        ];
-        Ok(self.post(metadata, url, &form).await??)
+    ) -> Result<TokenResponse, Error> {
+        let (client, transport) = self.token_client(self.method(metadata), metadata)?;
+        let client = client.set_redirect_uri(typed_url(RedirectUrl::new, redirect_uri)?);
+        let request = client
+            .exchange_code(AuthorizationCode::new(code.to_owned()))
+            .set_pkce_verifier(pkce_verifier(verifier));
+        Ok(request.request_async(&transport).await.map_err(|error| transport.error(error))?)
     }
 
     /// Returns the identity in a token endpoint response.
     pub(super) async fn identify(
         &self,
         metadata: &Metadata,
-        tokens: &Claims,
+        tokens: &TokenResponse,
         grant: Grant<'_>,
         now_ms: u64,
     ) -> Result<Identity, Error> {
-        let id_token = text(tokens, "id_token").unwrap_or_default();
-        let mut checked = self.verify_for_client(id_token, now_ms).await?;
-        if matches!(grant, Grant::Code(nonce) if text(&checked.claims, "nonce") != Some(nonce)) {
-            return Err(Error::Refused(
-                "the ID token's nonce belongs to another sign-in".to_owned(),
-            ));
-        }
+        let original = &tokens.extra_fields().extra_fields().original;
+        let id_token = text(original, "id_token").unwrap_or_default();
+        let nonce = match grant {
+            Grant::Code(nonce) => Some(nonce),
+            Grant::DeviceCode | Grant::Refresh => None,
+        };
+        let mut checked = self.verify_for_client(id_token, nonce, now_ms).await?;
         match grant {
             Grant::Refresh => assurance::check_refreshed(&checked.claims, &self.settings)?,
             _ => assurance::check(&checked.claims, &self.settings, now_ms)?,
         }
-        if let Some(access_token) = text(tokens, "access_token") {
+        let access_token = tokens.access_token().secret();
+        if !access_token.is_empty() {
             self.complete(metadata, &mut checked, access_token).await?;
         }
         checked.into_identity(&self.settings)
@@ -132,18 +140,18 @@ impl Checker {
         checked: &mut VerifiedClaims,
         access_token: &str,
     ) -> Result<(), Error> {
-        if !checked.is_sparse(&self.settings) {
+        if !checked.is_sparse(&self.settings) || metadata.userinfo_endpoint.is_none() {
             return Ok(());
         }
-        match self.request_user_info(metadata, access_token).await? {
-            Some((StatusCode::OK, Some(info))) => checked.add_user_info(info)?,
+        match self.user_info(metadata, access_token).await? {
+            Some(info) => checked.add_user_info(info)?,
             // Microsoft rejects most of its own access tokens here, and never returns groups.
-            Some(_) if metadata.is_microsoft(&self.settings) => {}
+            None if metadata.is_microsoft(&self.settings) => {}
             // The response might have had the groups if it weren't an error, signed or encrypted.
-            Some(_) if !checked.has_groups(&self.settings) => {
+            None if !checked.has_groups(&self.settings) => {
                 withheld::mark(&mut checked.claims, self.settings.groups_claim());
             }
-            _ => {}
+            None => {}
         }
         Ok(())
     }
@@ -154,47 +162,46 @@ impl Checker {
         metadata: &Metadata,
         access_token: &str,
     ) -> Result<Option<Claims>, Error> {
-        let response = self.request_user_info(metadata, access_token).await?;
-        Ok(response.and_then(|(status, info)| info.filter(|_| status == StatusCode::OK)))
-    }
-
-    async fn request_user_info(
-        &self,
-        metadata: &Metadata,
-        access_token: &str,
-    ) -> Result<Option<(StatusCode, Option<Claims>)>, Error> {
         let Some(url) = &metadata.userinfo_endpoint else { return Ok(None) };
-        let request = self.fetcher.get(endpoint(Some(url), "UserInfo")?).bearer_auth(access_token);
-        self.send(url, request).await.map(Some)
+        let url = endpoint(Some(url), "UserInfo")?;
+        // The library would panic.
+        if HeaderValue::from_str(access_token).is_err() {
+            let why = "the provider's access token contains control characters, so it can't be sent to UserInfo";
+            return Err(Error::Misconfigured(why.to_owned()));
+        }
+        let client = self.settings.client()?.set_user_info_url(typed_url(UserInfoUrl::new, url)?);
+        let transport = Transport::new(&self.fetcher, url, Expected::UserInfo);
+        // Callers compare the subject, because Okta's access tokens have two.
+        let request = client.user_info(AccessToken::new(access_token.to_owned()), None);
+        match request.request_async::<Extension, _, CoreGenderClaim>(&transport).await {
+            Ok(info) => Ok(Some(info.additional_claims().original.clone())),
+            Err(UserInfoError::Request(RequestError::Rejected { .. })) => Ok(None),
+            Err(UserInfoError::Request(RequestError::Failed(error))) => Err(error),
+            Err(_) => Err(transport.unexpected_response().into()),
+        }
     }
 }
 
 /// Builds an authentication request (OpenID Connect Core §3.1.2.1) with a PKCE challenge (RFC 7636 §4.2). Any
 /// query that the endpoint already has is preserved.
 fn authorization_url(endpoint: &str, settings: &Settings, attempt: &Attempt) -> Result<Url, Error> {
-    let mut url = parse_url(endpoint)?;
-    // The redirect URI is validated but not normalized, because providers compare it as a string.
-    parse_url(&attempt.redirect_uri)?;
-    url.query_pairs_mut()
-        .append_pair("response_type", "code")
-        .append_pair("client_id", &settings.client_id)
-        .append_pair("state", &attempt.state)
-        .append_pair("code_challenge", &challenge(attempt.verifier))
-        .append_pair("code_challenge_method", "S256")
-        .append_pair("redirect_uri", &attempt.redirect_uri)
-        .append_pair("scope", &scope(settings))
-        .append_pair("nonce", &attempt.nonce)
-        .extend_pairs(assurance::parameters(settings));
-    Ok(url)
+    let client = (settings.client()?)
+        .set_auth_uri(typed_url(AuthUrl::new, endpoint)?)
+        .set_redirect_uri(typed_url(RedirectUrl::new, &attempt.redirect_uri)?);
+    let (state, nonce) = (CsrfToken::new(attempt.state.clone()), Nonce::new(attempt.nonce.clone()));
+    let challenge = PkceCodeChallenge::from_code_verifier_sha256(&pkce_verifier(attempt.verifier));
+    let mut request = client
+        .authorize_url(CoreAuthenticationFlow::AuthorizationCode, || state, || nonce)
+        .add_scope(Scope::new(scope(settings)))
+        .set_pkce_challenge(challenge);
+    for (name, value) in assurance::parameters(settings) {
+        request = request.add_extra_param(name, value);
+    }
+    Ok(request.url().0)
 }
 
-fn parse_url(url: &str) -> Result<Url, Error> {
-    Url::parse(url).map_err(|error| Error::Misconfigured(format!("a URL is malformed: {error}")))
-}
-
-/// Returns the PKCE challenge for a verifier, which is sent in hexadecimal.
-pub(super) fn challenge(verifier: [u8; 32]) -> String {
-    URL_SAFE_NO_PAD.encode(Sha256::digest(hex::encode(verifier)))
+fn pkce_verifier(bytes: [u8; 32]) -> PkceCodeVerifier {
+    PkceCodeVerifier::new(hex::encode(bytes))
 }
 
 /// Returns the `scope` parameter, which always starts with `openid`.
@@ -215,7 +222,11 @@ mod tests {
 
     #[test]
     fn authorization_url_has_a_pkce_challenge_and_keeps_the_query_of_the_endpoint() {
-        let settings = Settings { client_id: "a&b".to_owned(), ..Settings::default() };
+        let settings = Settings {
+            issuer_url: "https://idp.example".to_owned(),
+            client_id: "a&b".to_owned(),
+            ..Settings::default()
+        };
         let attempt = Attempt {
             redirect_uri: "https://gw.example".to_owned(),
             state: "s".to_owned(),

@@ -6,9 +6,10 @@
 //!   access token, logout token ────────────────────┴──► signature ──► claims ──► Identity
 //! ```
 //!
-//! Every token takes the same path through `claims`, so no flow can skip a check. `assurance` enforces required MFA,
-//! and `client` authenticates the gateway. Without the `oidc` feature there is no checker, but every build can
-//! validate and display a stored provider.
+//! The `openidconnect` crate runs the flows (ADR 0043): `client` configures it, `transport` sends its requests, and
+//! `responses` normalizes what providers return. Every token takes the same path through `claims`, `id_token` binds
+//! ID tokens to the client and the sign-in, and `assurance` enforces required MFA. Without the `oidc` feature there is
+//! no checker, but every build can validate and display a stored provider.
 
 #[cfg(feature = "oidc")]
 mod access;
@@ -30,11 +31,17 @@ mod discovery;
 #[cfg(feature = "oidc")]
 mod flows;
 #[cfg(feature = "oidc")]
+mod id_token;
+#[cfg(feature = "oidc")]
 mod keys;
 #[cfg(feature = "oidc")]
 mod refresh;
+#[cfg(feature = "oidc")]
+mod responses;
 mod settings;
 mod token;
+#[cfg(feature = "oidc")]
+mod transport;
 mod vendors;
 
 #[cfg(feature = "oidc")]

@@ -1,12 +1,14 @@
 //! Confirms with a refresh token that a user still has access (OpenID Connect Core §12).
 
+use openidconnect::{OAuth2TokenResponse, RefreshToken};
 use zeroize::Zeroizing;
 
-use super::discovery::endpoint;
 use super::flows::Grant;
+use super::responses::TokenResponse;
 use super::token::text;
+use super::transport::RequestError;
 use super::{Checker, Tokens};
-use crate::{Claims, Error, Identity};
+use crate::{Error, Identity};
 
 /// The result of a refresh that the provider accepted.
 pub struct Refreshed {
@@ -18,13 +20,13 @@ pub struct Refreshed {
 
 impl Tokens {
     /// Extracts the tokens from a token endpoint response.
-    pub(super) fn of(response: &Claims) -> Self {
-        let [refresh_token, id_token] = ["refresh_token", "id_token"].map(|name| {
-            let token = text(response, name).filter(|token| !token.is_empty());
-            token.map(|token| Zeroizing::new(token.to_owned()))
-        });
+    pub(super) fn of(response: &TokenResponse) -> Self {
+        let original = &response.extra_fields().extra_fields().original;
+        let refresh_token =
+            response.refresh_token().map(|token| Zeroizing::new(token.secret().clone()));
+        let id_token = text(original, "id_token").map(|token| Zeroizing::new(token.to_owned()));
         // Keycloak reports 0 for a token that doesn't expire.
-        let lifetime = response.get("refresh_expires_in").and_then(serde_json::Value::as_u64);
+        let lifetime = original.get("refresh_expires_in").and_then(serde_json::Value::as_u64);
         Self { refresh_token, refresh_expires_in_s: lifetime.filter(|s| *s > 0), id_token }
     }
 }
@@ -36,13 +38,18 @@ impl Checker {
     /// `Refused` if the provider no longer honors the token. Other errors leave the user's status unknown.
     pub async fn refresh(&self, refresh_token: &str, now_ms: u64) -> Result<Refreshed, Error> {
         let metadata = &self.discovery.current().await?.metadata;
-        let url = endpoint(metadata.token_endpoint.as_deref(), "tokens")?;
-        let form = [("grant_type", "refresh_token"), ("refresh_token", refresh_token)];
-        let response = self.post(metadata, url, &form).await?.map_err(|denial| {
-            // The description is omitted, because some providers quote the token in it.
-            let code = super::claims::quoted(&denial.code.replace(refresh_token, "…"));
-            let why = format!("the provider rejected the session's refresh token with {code}");
-            match denial.code.as_str() {
+        let (client, transport) = self.token_client(self.method(metadata), metadata)?;
+        let token = RefreshToken::new(refresh_token.to_owned());
+        let response = client.exchange_refresh_token(&token).request_async(&transport).await;
+        let response = response.map_err(|error| {
+            let code = match transport.error(error) {
+                // The description is omitted, because some providers quote the token in it.
+                RequestError::Rejected { code, .. } => code,
+                RequestError::Failed(error) => return error,
+            };
+            let shown = super::claims::quoted(&code.replace(refresh_token, "…"));
+            let why = format!("the provider rejected the session's refresh token with {shown}");
+            match code.as_str() {
                 "temporarily_unavailable" | "server_error" | "" => Error::Unavailable(why),
                 "invalid_client" | "unauthorized_client" | "unsupported_grant_type" => {
                     Error::Misconfigured(why)

@@ -2,9 +2,22 @@
 
 mod certificate;
 mod certificate_paths;
+#[cfg(feature = "oidc")]
+mod oidc;
 mod rules;
 #[cfg(feature = "saml")]
 mod saml;
 #[cfg(feature = "saml")]
 mod saml_keys;
 mod support;
+
+/// Returns a fetcher that trusts no CA, and whose outbound policy denies the path `/denied`.
+fn fetcher() -> peat_gateway_identity::Fetcher {
+    rustls::crypto::ring::default_provider().install_default().ok();
+    let client =
+        reqwest::Client::builder().no_proxy().tls_certs_only([]).build().expect("a client");
+    peat_gateway_identity::Fetcher::new(client, |url| match url.path() {
+        "/denied" => Err("denied".to_owned()),
+        _ => Ok(()),
+    })
+}
