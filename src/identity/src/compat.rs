@@ -33,6 +33,21 @@ pub(crate) mod root {
     pub use crate::PollResult as Polled;
 }
 
+pub(crate) mod probe {
+    use crate::probe::{check_oidc, check_saml};
+    use crate::{Error, Fetcher};
+
+    /// Replaced by [`check_oidc`].
+    pub async fn oidc(settings: &crate::oidc::Settings, fetcher: Fetcher) -> Result<(), Error> {
+        check_oidc(settings, fetcher).await.map_err(|failure| failure.error)
+    }
+
+    /// Replaced by [`check_saml`].
+    pub async fn saml(settings: &crate::saml::Settings, fetcher: Fetcher) -> Result<(), Error> {
+        check_saml(settings, fetcher).await.map_err(|failure| failure.error)
+    }
+}
+
 pub(crate) mod rules {
     pub use crate::rules::RuleCondition as Written;
 }

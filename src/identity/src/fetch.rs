@@ -8,6 +8,7 @@ use reqwest::header::USER_AGENT;
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 
 use crate::Error;
+use crate::probe::{Cause, Failure};
 
 /// Timeout for a complete response, after which the server is treated as unavailable.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -69,24 +70,31 @@ impl Fetcher {
         request: RequestBuilder,
         bytes_max: usize,
     ) -> Result<(StatusCode, Vec<u8>), Error> {
+        self.fetch(request, bytes_max).await.map_err(|failure| failure.error)
+    }
+
+    /// Like [`Fetcher::send`], but also returns the cause of an error.
+    pub(crate) async fn fetch(
+        &self,
+        request: RequestBuilder,
+        bytes_max: usize,
+    ) -> Result<(StatusCode, Vec<u8>), Failure> {
         let mut request = request.build().map_err(|error| {
             Error::Misconfigured(format!("a provider URL is invalid: {}", cause(&error)))
         })?;
         (self.guard)(request.url()).map_err(Error::Misconfigured)?;
         let timeout = *request.timeout_mut().get_or_insert(RESPONSE_TIMEOUT);
         let url = request.url().clone();
-        let failed = |error: reqwest::Error| {
-            Error::Unavailable(match error.is_timeout() {
-                true => format!("{url} did not respond within {} s", timeout.as_secs()),
-                false => format!("failed to reach {url}: {}", cause(&error)),
-            })
+        let failed = |error: reqwest::Error| match error.is_timeout() {
+            true => timed_out(&url, timeout),
+            false => not_reached(&url, &error),
         };
         let mut response = self.client.execute(request).await.map_err(failed)?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(failed)? {
             if body.len() + chunk.len() > bytes_max {
                 let why = format!("{url} returned more than {bytes_max} bytes");
-                return Err(Error::Misconfigured(why));
+                return Err(Error::Misconfigured(why).into());
             }
             body.extend_from_slice(&chunk);
         }
@@ -94,23 +102,42 @@ impl Fetcher {
     }
 
     /// Sends a request, and returns as soon as the response starts. The caller must limit the size and the duration
-    /// of the body. Fails like [`Fetcher::send`].
+    /// of the body. Fails like [`Fetcher::fetch`].
     pub(crate) async fn open(
         &self,
         request: RequestBuilder,
         timeout: Duration,
-    ) -> Result<Response, Error> {
+    ) -> Result<Response, Failure> {
         let request = request.build().map_err(|error| {
             Error::Misconfigured(format!("a provider URL is invalid: {}", cause(&error)))
         })?;
         (self.guard)(request.url()).map_err(Error::Misconfigured)?;
         let url = request.url().clone();
-        let why = match tokio::time::timeout(timeout, self.client.execute(request)).await {
-            Ok(Ok(response)) => return Ok(response),
-            Ok(Err(error)) => format!("failed to reach {url}: {}", cause(&error)),
-            Err(_) => format!("{url} did not respond within {} s", timeout.as_secs()),
-        };
-        Err(Error::Unavailable(why))
+        let response = tokio::time::timeout(timeout, self.client.execute(request)).await;
+        response.map_err(|_| timed_out(&url, timeout))?.map_err(|error| not_reached(&url, &error))
+    }
+}
+
+fn timed_out(url: &Url, timeout: Duration) -> Failure {
+    Error::Unavailable(format!("{url} did not respond within {} s", timeout.as_secs())).into()
+}
+
+fn not_reached(url: &Url, error: &reqwest::Error) -> Failure {
+    let unavailable = Error::Unavailable(format!("failed to reach {url}: {}", cause(error)));
+    match tls_error(error) {
+        // The gateway's verifier returns `General` if it has no CA certificates.
+        Some(rustls::Error::InvalidCertificate(_) | rustls::Error::General(_)) => {
+            Failure::new(Cause::Untrusted, unavailable)
+        }
+        _ => unavailable.into(),
+    }
+}
+
+fn tls_error<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e rustls::Error> {
+    match error.downcast_ref::<std::io::Error>() {
+        // Its `source` would skip the error that it wraps.
+        Some(wrapper) => tls_error(wrapper.get_ref()?),
+        None => error.downcast_ref().or_else(|| tls_error(error.source()?)),
     }
 }
 

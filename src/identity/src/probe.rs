@@ -1,15 +1,68 @@
 //! Health probes, which test whether a provider's servers can be reached and trusted. They send no credentials and
 //! bypass all caches.
 
+use std::fmt;
+
 use crate::fetch::RESPONSE_TIMEOUT;
 use crate::{Error, Fetcher, oidc, saml};
+
+pub use crate::compat::probe::{oidc, saml};
+
+/// Why a provider can't be used. Unlike an error's message, it contains no URLs, so it may be shown to anyone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Cause {
+    /// A server's TLS certificate failed verification.
+    Untrusted,
+    /// A server didn't respond, or returned an error.
+    Unreachable,
+    /// The settings, or a document that the provider publishes, can't be used.
+    Misconfigured,
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Untrusted => "TLS certificate not trusted",
+            Self::Unreachable => "unreachable",
+            Self::Misconfigured => "misconfigured",
+        })
+    }
+}
+
+/// An error and its cause.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{error}")]
+#[non_exhaustive]
+pub struct Failure<E = Error> {
+    /// The category that health checks report.
+    pub cause: Cause,
+    /// The error that a sign-in would fail with.
+    pub error: E,
+}
+
+impl<E> Failure<E> {
+    /// Attributes an error to a cause.
+    pub fn new(cause: Cause, error: E) -> Self {
+        Self { cause, error }
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Unavailable(_) => Self::new(Cause::Unreachable, error),
+            Error::Refused(_) | Error::Misconfigured(_) => Self::new(Cause::Misconfigured, error),
+        }
+    }
+}
 
 /// Fetches an OpenID provider's discovery document and keys, and connects to its token endpoint.
 ///
 /// # Errors
 /// `Unavailable` if a server doesn't respond or isn't trusted, and `Misconfigured` if a document can't be used.
 #[cfg(feature = "oidc")]
-pub async fn oidc(settings: &oidc::Settings, fetcher: Fetcher) -> Result<(), Error> {
+pub async fn check_oidc(settings: &oidc::Settings, fetcher: Fetcher) -> Result<(), Failure> {
     let fetcher = fetcher.for_probes();
     let Some(endpoint) = oidc::fetch_token_endpoint(settings, fetcher.clone()).await? else {
         return Ok(());
@@ -27,19 +80,20 @@ pub async fn oidc(settings: &oidc::Settings, fetcher: Fetcher) -> Result<(), Err
 /// # Errors
 /// Always `Misconfigured`.
 #[cfg(not(feature = "oidc"))]
-pub async fn oidc(_: &oidc::Settings, _: Fetcher) -> Result<(), Error> {
-    Err(Error::Misconfigured("the provider requires a build with the feature `oidc`".to_owned()))
+pub async fn check_oidc(_: &oidc::Settings, _: Fetcher) -> Result<(), Failure> {
+    Err(Error::Misconfigured("the provider requires a build with the feature `oidc`".to_owned())
+        .into())
 }
 
 /// Requests a SAML provider's metadata, if it has a URL, without reading the body.
 ///
 /// # Errors
 /// `Unavailable` if the server doesn't respond, isn't trusted or returns an error.
-pub async fn saml(settings: &saml::Settings, fetcher: Fetcher) -> Result<(), Error> {
+pub async fn check_saml(settings: &saml::Settings, fetcher: Fetcher) -> Result<(), Failure> {
     let Some(url) = settings.metadata_url.as_deref().map(str::trim) else { return Ok(()) };
     let fetcher = fetcher.for_probes();
     match fetcher.open(fetcher.get(url), RESPONSE_TIMEOUT).await?.status() {
         status if status.is_success() => Ok(()),
-        status => Err(Error::Unavailable(format!("{url} returned the status {status}"))),
+        status => Err(Error::Unavailable(format!("{url} returned the status {status}")).into()),
     }
 }

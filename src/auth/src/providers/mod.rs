@@ -40,6 +40,7 @@ pub use configured::Configured;
 pub use credentials::{DeviceProviders, Proof, VerifiedIdentity};
 pub use crls::ProviderCrls;
 pub use definition::{Changes, Definition, Protocol, ProviderKind, StoredProvider, UsedFor};
+pub use identity::probe::{Cause, Failure};
 pub use sign_in::{NewSession, PendingSignIn, ProviderResponse, SignIn};
 pub use ticket::{Destination, TICKET_LIFE_S};
 

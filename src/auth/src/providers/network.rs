@@ -3,7 +3,8 @@
 
 use peat_gateway_cluster::pem;
 use peat_gateway_config::{Environment, Process};
-use peat_gateway_identity::{Fetcher, probe};
+use peat_gateway_identity::Fetcher;
+use peat_gateway_identity::probe::{self, Cause, Failure};
 use peat_gateway_net as net;
 use peat_gateway_net::guard::{Fallback, Guard};
 use peat_gateway_state::ids::ScopedId;
@@ -20,15 +21,27 @@ impl Providers {
     /// Tests whether this node can reach and trust a provider's servers, over a new connection.
     ///
     /// # Errors
+    /// The error that a sign-in would fail with, and its cause.
+    pub async fn health(&self, record: Provider) -> Result<(), Failure<Error>> {
+        let misconfigured = |error| Failure::new(Cause::Misconfigured, error);
+        let StoredProvider { record, definition } =
+            StoredProvider::read(record).map_err(misconfigured)?;
+        let fetcher =
+            self.settings.fetcher(&record.name, &definition.protocol).map_err(misconfigured)?;
+        let result = match &definition.protocol {
+            Protocol::Oidc(settings) => probe::check_oidc(settings, fetcher).await,
+            Protocol::Saml(settings) => probe::check_saml(settings, fetcher).await,
+            Protocol::Certificate(_) => Ok(()),
+        };
+        result.map_err(|failure| Failure::new(failure.cause, failure.error.into()))
+    }
+
+    /// Like [`Providers::health`], but without the cause.
+    ///
+    /// # Errors
     /// The error that a sign-in would fail with.
     pub async fn probe(&self, record: Provider) -> Result<(), Error> {
-        let StoredProvider { record, definition } = StoredProvider::read(record)?;
-        let fetcher = self.settings.fetcher(&record.name, &definition.protocol)?;
-        match &definition.protocol {
-            Protocol::Oidc(settings) => Ok(probe::oidc(settings, fetcher).await?),
-            Protocol::Saml(settings) => Ok(probe::saml(settings, fetcher).await?),
-            Protocol::Certificate(_) => Ok(()),
-        }
+        self.health(record).await.map_err(|failure| failure.error)
     }
 }
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use peat_gateway_control::providers::Providers;
-use peat_gateway_control::{Error, Kind};
+use peat_gateway_control::Error;
+use peat_gateway_control::providers::{Cause, Failure, Providers};
 use peat_gateway_host::periodic::Periodic;
 use peat_gateway_host::problems::{ProblemKind, ProblemRegistry};
 use peat_gateway_metrics::{catalog, register};
@@ -34,36 +34,6 @@ const FAILURES_MIN: u32 = 2;
 /// Maximum number of probes in flight. Further providers of organizations wait, and the platform's never do.
 const IN_FLIGHT_MAX: usize = 32;
 
-/// Why a provider can't be used, without the URLs that the error contains.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Cause {
-    Untrusted,
-    Unreachable,
-    Misconfigured,
-}
-
-impl Cause {
-    fn of(error: &Error) -> Self {
-        // The HTTP client passes on the errors of rustls only as text.
-        let is_tls = ["peer certificate", "no CA certificates"]
-            .iter()
-            .any(|text| error.detail.contains(text));
-        match error.kind {
-            Kind::Unavailable if is_tls => Self::Untrusted,
-            Kind::Unavailable => Self::Unreachable,
-            _ => Self::Misconfigured,
-        }
-    }
-
-    fn text(self) -> &'static str {
-        match self {
-            Self::Untrusted => "TLS certificate not trusted",
-            Self::Unreachable => "unreachable",
-            Self::Misconfigured => "misconfigured",
-        }
-    }
-}
-
 /// What this node knows about one provider.
 struct Probed {
     revision: u64,
@@ -76,9 +46,9 @@ struct Probed {
 }
 
 impl Probed {
-    fn record(&mut self, name: &ScopedId, result: Result<(), Error>) {
+    fn record(&mut self, name: &ScopedId, result: Result<(), Failure<Error>>) {
         let interval = if name.org.is_some() { ORGANIZATION_INTERVAL } else { PLATFORM_INTERVAL };
-        let Err(error) = result else {
+        let Err(Failure { cause, error, .. }) = result else {
             if let Some(Err(_)) = self.result.replace(Ok(())) {
                 tracing::info!(provider = %name, "identity provider is available again");
             }
@@ -88,7 +58,7 @@ impl Probed {
         let delay = RETRY_DELAY.saturating_mul(2_u32.saturating_pow(self.failures));
         self.due = Some(Instant::now() + delay.min(interval));
         self.failures = self.failures.saturating_add(1);
-        let failed = Some(Err(Cause::of(&error)));
+        let failed = Some(Err(cause));
         if self.failures >= FAILURES_MIN && std::mem::replace(&mut self.result, failed) != failed {
             tracing::warn!(provider = %name, %error, "identity provider failed its health probe");
         }
@@ -145,7 +115,7 @@ pub(super) async fn watch(Context { providers, registry, problems, handle, .. }:
 
 async fn probe(providers: Providers, record: Provider, results: Arc<Mutex<Results>>) {
     let (name, revision) = (record.name.clone(), record.stamp.revision);
-    let result = Box::pin(providers.probe(record)).await;
+    let result = Box::pin(providers.health(record)).await;
     let results = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(probed) = results.known.get_mut(&name).filter(|probed| probed.revision == revision)
     {
@@ -207,12 +177,14 @@ fn problem(failures: &[(&ScopedId, Cause)]) -> Option<String> {
     for (name, cause) in failures {
         match name.org {
             Some(_) => *counts.entry(*cause).or_default() += 1,
-            None => parts.push(format!("{} ({})", name.id, cause.text())),
+            None => parts.push(format!("{} ({cause})", name.id)),
         }
     }
-    parts.extend(counts.iter().map(|(cause, count)| {
-        format!("{count} of the organizations' providers ({})", cause.text())
-    }));
+    parts.extend(
+        counts
+            .iter()
+            .map(|(cause, count)| format!("{count} of the organizations' providers ({cause})")),
+    );
     (!parts.is_empty()).then(|| {
         format!(
             "sign-in and enrollment may fail with {}; `peat-gateway idp check` shows the cause, and the log and the \
@@ -224,13 +196,16 @@ fn problem(failures: &[(&ScopedId, Cause)]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use peat_gateway_control::Kind;
+
     use super::*;
 
     #[test]
     fn healthy_provider_is_probed_again_and_reported_after_two_failures() {
         let name = ScopedId { org: None, id: "sso".to_owned() };
         let mut probed = Probed { revision: 1, due: None, failures: 0, result: None };
-        let down = || Err(Error::new(Kind::Unavailable, "provider_unavailable", "timed out"));
+        let error = || Error::new(Kind::Unavailable, "provider_unavailable", "timed out");
+        let down = || Err(Failure::new(Cause::Unreachable, error()));
         let is_due_in_time = |probed: &Probed| {
             probed.due.is_some_and(|due| due <= Instant::now() + PLATFORM_INTERVAL)
         };

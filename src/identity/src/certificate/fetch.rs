@@ -75,7 +75,8 @@ pub(super) async fn list(
     chunks: mpsc::Sender<Vec<u8>>,
     progress: impl Fn(u64),
 ) -> Result<(), SourceError> {
-    let mut response = fetcher.open(fetcher.get(url), LIST_RESPONSE_TIMEOUT).await?;
+    let response = fetcher.open(fetcher.get(url), LIST_RESPONSE_TIMEOUT).await;
+    let mut response = response.map_err(|failure| failure.error)?;
     check_status(response.status())?;
     let version =
         [ETAG, LAST_MODIFIED].iter().find_map(|name| response.headers().get(name).cloned());

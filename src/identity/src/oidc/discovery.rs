@@ -11,6 +11,7 @@ use super::claims::quoted;
 use super::keys::Key;
 use super::token::text;
 use super::{Settings, parse_secure_url};
+use crate::probe::Failure;
 use crate::{Claims, Error, Fetcher};
 
 /// Maximum size of a provider's response in bytes. A larger response is rejected.
@@ -133,7 +134,7 @@ impl Discovery {
         let this = self.clone();
         let fetch = tokio::spawn(async move {
             let began = Instant::now();
-            let result = this.fetch().await.map(Arc::new);
+            let result = this.fetch().await.map(Arc::new).map_err(|failure| failure.error);
             if let Err(error) = &result {
                 tracing::warn!(issuer = this.settings.issuer_url, %error, "failed to fetch provider keys");
             }
@@ -150,7 +151,7 @@ impl Discovery {
     }
 
     /// Fetches from the provider, bypassing the cache.
-    pub(super) async fn fetch(&self) -> Result<DiscoveryData, Error> {
+    pub(super) async fn fetch(&self) -> Result<DiscoveryData, Failure> {
         let issuer = self.settings.issuer_url.trim_end_matches('/');
         let url = format!("{issuer}/.well-known/openid-configuration");
         let metadata: Metadata = self.document(&url, "a discovery document").await?;
@@ -158,22 +159,22 @@ impl Discovery {
             return Err(Error::Misconfigured(format!(
                 "the provider at {issuer} reports the issuer {}: issuer_url must match the provider's own issuer",
                 quoted(&metadata.issuer)
-            )));
+            )).into());
         }
         let url = endpoint(Some(&metadata.jwks_uri), "keys")?;
         let keys = Key::read_set(&self.document(url, "a key set").await?);
         Ok(DiscoveryData { metadata, keys })
     }
 
-    async fn document<T: DeserializeOwned>(&self, url: &str, what: &str) -> Result<T, Error> {
-        let (status, body) = self.fetcher.send(self.fetcher.get(url), RESPONSE_BYTES_MAX).await?;
+    async fn document<T: DeserializeOwned>(&self, url: &str, what: &str) -> Result<T, Failure> {
+        let (status, body) = self.fetcher.fetch(self.fetcher.get(url), RESPONSE_BYTES_MAX).await?;
         let document = serde_json::from_slice(&body).ok().filter(|_| status.is_success());
-        document.ok_or_else(|| match status.is_server_error() {
+        Ok(document.ok_or_else(|| match status.is_server_error() {
             true => Error::Unavailable(format!("{url} returned {status}")),
             false => Error::Misconfigured(format!(
                 "{url} returned {status} without {what}: check issuer_url"
             )),
-        })
+        })?)
     }
 
     fn good(&self) -> MutexGuard<'_, Option<(Arc<DiscoveryData>, Instant)>> {
@@ -185,7 +186,7 @@ impl Discovery {
 pub(crate) async fn fetch_token_endpoint(
     settings: &Settings,
     fetcher: Fetcher,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<String>, Failure> {
     let DiscoveryData { metadata, .. } = Discovery::new(settings.clone(), fetcher).fetch().await?;
     let url = metadata.token_endpoint.as_deref().map(|url| endpoint(Some(url), "tokens"));
     Ok(url.transpose()?.map(str::to_owned))

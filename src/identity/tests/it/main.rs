@@ -1,9 +1,11 @@
 //! Tests the checkers against credentials signed by other tools: OpenSSL for certificates, xmlsec1 for SAML.
+//! OpenID Connect is tested against a scripted provider.
 
 mod certificate;
 mod certificate_paths;
 #[cfg(feature = "oidc")]
 mod oidc;
+mod probe;
 mod rules;
 #[cfg(feature = "saml")]
 mod saml;
