@@ -136,6 +136,10 @@ impl<'a> PathSearch<'a> {
                 check_issuer(certificate, &certificates[1..depth])?;
             }
         }
+        // A self-signed certificate that is itself trusted needn't be a CA.
+        if path[0].der != authority.der {
+            check_authority(authority, &certificates[1..])?;
+        }
         name_constraints::check(path)?;
         policies::check(certificates, self.required_policies)
     }
@@ -164,15 +168,25 @@ pub(super) fn check_extensions(certificate: &ParsedCertificate) -> Result<(), St
     certificate.checked_extension::<CrlDistributionPoints>().map(drop)
 }
 
+/// Checks the restrictions that a trusted CA states. Old roots have no extensions, so none is required.
+fn check_authority(
+    authority: &ParsedCertificate,
+    below: &[&ParsedCertificate],
+) -> Result<(), String> {
+    if let Some(basic) = authority.extension() {
+        check_basic_constraints(authority, Some(basic), below)?;
+    }
+    if authority.extension::<KeyUsage>().is_some_and(|usage| !usage.key_cert_sign()) {
+        let subject = &authority.fields.subject;
+        return Err(format!("the key usage of {subject} doesn't allow certificate signing"));
+    }
+    Ok(())
+}
+
 /// Checks that `issuer` may issue client certificates through the intermediates `below` it.
 fn check_issuer(issuer: &ParsedCertificate, below: &[&ParsedCertificate]) -> Result<(), String> {
     let subject = &issuer.fields.subject;
-    let basic = issuer.checked_extension::<BasicConstraints>()?.filter(|basic| basic.ca);
-    let basic = basic.ok_or_else(|| format!("its issuer {subject} isn't a CA"))?;
-    let length = below.iter().filter(|intermediate| !intermediate.is_self_issued()).count();
-    if basic.path_len_constraint.is_some_and(|length_max| length > usize::from(length_max)) {
-        return Err(format!("its chain is longer than {subject} permits"));
-    }
+    check_basic_constraints(issuer, issuer.checked_extension()?, below)?;
     if !issuer.permits(KeyUsages::KeyCertSign) {
         return Err("an issuer's key usage doesn't allow certificate signing".to_owned());
     }
@@ -181,6 +195,21 @@ fn check_issuer(issuer: &ParsedCertificate, below: &[&ParsedCertificate]) -> Res
         return Err(format!(
             "{subject} lacks the client authentication purpose (extended key usage)"
         ));
+    }
+    Ok(())
+}
+
+fn check_basic_constraints(
+    issuer: &ParsedCertificate,
+    basic: Option<BasicConstraints>,
+    below: &[&ParsedCertificate],
+) -> Result<(), String> {
+    let subject = &issuer.fields.subject;
+    let basic = basic.filter(|basic| basic.ca);
+    let basic = basic.ok_or_else(|| format!("its issuer {subject} isn't a CA"))?;
+    let length = below.iter().filter(|intermediate| !intermediate.is_self_issued()).count();
+    if basic.path_len_constraint.is_some_and(|length_max| length > usize::from(length_max)) {
+        return Err(format!("its chain is longer than {subject} permits"));
     }
     Ok(())
 }

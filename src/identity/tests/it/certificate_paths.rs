@@ -113,3 +113,15 @@ async fn policies_mappings_and_name_constraints_get_the_same_verdicts_as_from_op
         assert_error_contains(verify(&site(&[]), &(card + &issuer + &cross), 0).await, words);
     }
 }
+
+#[tokio::test]
+async fn a_trusted_certificate_that_is_not_a_ca_identifies_only_its_own_holder() {
+    let Some(authority) = TestCa::start().await else { return };
+    authority.files.run(
+        "openssl req -x509 -key root.key -out root.crt -subj /CN=ann -config /dev/null \
+         -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=clientAuth",
+    );
+    let site = checker(&authority, json!({"name_from": "subject", "revocation": "off"})).unwrap();
+    assert_eq!(verify(&site, &authority.files.read("root.crt"), 0).await.unwrap().name, "CN=ann");
+    assert_error_contains(verify(&site, &authority.issue_card("bob"), 0).await, "isn't a CA");
+}

@@ -3,6 +3,7 @@
 
 mod certificate;
 mod certificate_paths;
+mod generated_chains;
 #[cfg(feature = "oidc")]
 mod oidc;
 mod probe;

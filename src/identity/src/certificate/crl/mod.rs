@@ -20,6 +20,7 @@ pub use blob::CrlBudget;
 use index::Header;
 pub(super) use parse::{Head, Parser};
 use x509_cert::der::Decode;
+use x509_cert::ext::pkix::crl::dp::{DistributionPoint, Reasons};
 use x509_cert::ext::pkix::name::{DistributionPointName, GeneralName};
 use x509_cert::ext::pkix::{BasicConstraints, CrlDistributionPoints, IssuingDistributionPoint};
 
@@ -79,16 +80,25 @@ impl Crl {
 
 /// Returns the URLs of a certificate's CRL distribution points.
 pub(super) fn urls_of(certificate: &ParsedCertificate) -> Vec<String> {
-    points_of(certificate).iter().filter_map(http_url).collect()
+    points_of(certificate).iter().flat_map(names_of).filter_map(http_url).collect()
 }
 
-fn points_of(certificate: &ParsedCertificate) -> Vec<GeneralName> {
-    let points = certificate.extension::<CrlDistributionPoints>().into_iter().flat_map(|all| all.0);
-    let names = points.flat_map(|point| match point.distribution_point {
+fn points_of(certificate: &ParsedCertificate) -> Vec<DistributionPoint> {
+    certificate.extension::<CrlDistributionPoints>().map(|all| all.0).unwrap_or_default()
+}
+
+fn names_of(point: &DistributionPoint) -> &[GeneralName] {
+    match &point.distribution_point {
         Some(DistributionPointName::FullName(names)) => names,
-        _ => Vec::new(),
-    });
-    names.collect()
+        _ => &[],
+    }
+}
+
+/// Whether the certificate's issuer publishes revocations for all reasons at this point (RFC 5280 §6.3.3).
+fn is_complete(point: &DistributionPoint, certificate: &ParsedCertificate) -> bool {
+    let issuer = GeneralName::DirectoryName(certificate.fields.issuer.clone());
+    point.reasons.is_none_or(|reasons| (reasons | Reasons::Unused).is_full())
+        && point.crl_issuer.as_ref().is_none_or(|signers| signers.contains(&issuer))
 }
 
 /// Whether a CRL with this scope would list the certificate if it were revoked.
@@ -98,9 +108,11 @@ fn covers(scope: &IssuingDistributionPoint, certificate: &ParsedCertificate) -> 
         if is_authority { scope.only_contains_user_certs } else { scope.only_contains_ca_certs };
     let is_named = match &scope.distribution_point {
         None => true,
-        Some(DistributionPointName::FullName(names)) => {
-            points_of(certificate).iter().any(|point| names.contains(point))
-        }
+        Some(DistributionPointName::FullName(names)) => points_of(certificate)
+            .iter()
+            .filter(|point| is_complete(point, certificate))
+            .flat_map(names_of)
+            .any(|name| names.contains(name)),
         Some(DistributionPointName::NameRelativeToCRLIssuer(_)) => false,
     };
     is_named

@@ -26,12 +26,22 @@ const PREFIX_BYTES: usize = 256;
 /// Maximum size of a tag and a length.
 const TAG_BYTES_MAX: usize = 6;
 
+const BOOLEAN: u8 = 0x01;
 const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 const SEQUENCE: u8 = 0x30;
 const EXTENSIONS: u8 = 0xa0;
+
+/// The encoded OID of `reasonCode`.
+const REASON_CODE: &[u8] = &[0x55, 0x1d, 21];
+/// The entry extensions that may be critical: `reasonCode`, `holdInstructionCode`, `invalidityDate` and
+/// `certificateIssuer`. None of them can revoke a certificate that isn't listed.
+const KNOWN_ENTRY_EXTENSIONS: [&[u8]; 4] =
+    [REASON_CODE, &[0x55, 0x1d, 23], &[0x55, 0x1d, 24], &[0x55, 0x1d, 29]];
+/// The reason `certificateHold`, as an ENUMERATED in an OCTET STRING.
+const ON_HOLD: &[u8] = &[4, 3, 0x0a, 1, 6];
 
 const MALFORMED: &str = "it isn't a well-formed CRL";
 const TRUNCATED: &str = "it is truncated";
@@ -185,8 +195,8 @@ impl<'a> Parser<'a> {
             let wanted = (end - self.offset).min(FIELD_BYTES_MAX as u64) as usize;
             let mut rest = self.peek(wanted)?.get(..wanted).ok_or(TRUNCATED)?;
             while let Some((SEQUENCE, fields, after)) = element(rest) {
-                let (serial, is_on_hold) = entry(fields).ok_or(MALFORMED)?;
-                index.add(serial, is_on_hold).map_err(not_stored)?;
+                let (serial, extensions) = entry(fields).ok_or(MALFORMED)?;
+                index.add(serial, is_on_hold(extensions)?).map_err(not_stored)?;
                 rest = after;
             }
             match wanted - rest.len() {
@@ -264,20 +274,33 @@ fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     Some((tag, &whole[header..], rest))
 }
 
-/// Returns an entry's serial number, and whether its reason is `certificateHold`. Any other entry counts as
-/// revoked, whatever its extensions are.
-fn entry(fields: &[u8]) -> Option<(&[u8], bool)> {
+/// Returns an entry's serial number and its extensions.
+fn entry(fields: &[u8]) -> Option<(&[u8], &[u8])> {
     let (INTEGER, serial, rest) = element(fields)? else { return None };
     let (UTC_TIME | GENERALIZED_TIME, _, rest) = element(rest)? else { return None };
-    let Some((SEQUENCE, mut extensions, _)) = element(rest) else { return Some((serial, false)) };
+    let Some((SEQUENCE, extensions, _)) = element(rest) else { return Some((serial, &[])) };
+    Some((serial, extensions))
+}
+
+/// Whether an entry's reason is `certificateHold`. Any other entry counts as revoked. An unknown critical extension
+/// may affect other certificates too, so it makes the whole CRL unusable (RFC 5280 §5.3).
+fn is_on_hold(mut extensions: &[u8]) -> Result<bool, &'static str> {
+    let mut is_on_hold = None;
     while let Some((_, extension, rest)) = element(extensions) {
-        // The OID of `reasonCode` (2.5.29.21), and an ENUMERATED in an OCTET STRING.
-        if let [6, 3, 0x55, 0x1d, 0x15, .., 4, 3, 0x0a, 1, reason] = *extension {
-            return Some((serial, reason == 6));
+        match element(extension) {
+            Some((_, REASON_CODE, value)) => {
+                is_on_hold.get_or_insert_with(|| value.ends_with(ON_HOLD));
+            }
+            Some((_, id, [BOOLEAN, 1, 1..=0xff, ..])) if !KNOWN_ENTRY_EXTENSIONS.contains(&id) => {
+                return Err(
+                    "an entry of the CRL has an unsupported critical extension: use OCSP, or a CRL without it",
+                );
+            }
+            _ => {}
         }
         extensions = rest;
     }
-    Some((serial, false))
+    Ok(is_on_hold == Some(true))
 }
 
 /// Checks a CRL's extensions, and returns its issuing distribution point in hex.
