@@ -121,7 +121,8 @@ async fn metrics(
     tag = "health",
     responses((status = 200, body = Object, content_type = "application/json"))
 )]
-async fn openapi(State(api): State<Api>) -> Response {
-    let document = api.openapi.clone();
+async fn openapi() -> Response {
+    let rendering = tokio::task::spawn_blocking(super::openapi::text);
+    let document = rendering.await.expect("rendering the document doesn't panic");
     ([(header::CONTENT_TYPE, "application/json")], document).into_response()
 }

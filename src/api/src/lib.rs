@@ -86,7 +86,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::Bytes;
 use axum::middleware::from_fn_with_state;
 use peat_gateway_host::problems::ProblemRegistry;
 use prometheus::Registry;
@@ -145,7 +144,6 @@ struct Shared {
     problems: ProblemRegistry,
     /// Canceled to stop accepting connections and to close live streams.
     shutdown: CancellationToken,
-    openapi: Bytes,
 }
 
 impl Deref for Api {
@@ -187,7 +185,7 @@ pub struct Server {
 impl Server {
     /// Registers the API's metrics. Requests are served once [`Server::serve`] runs.
     pub fn new(service: Service, settings: ApiSettings, shutdown: CancellationToken) -> Self {
-        let (routes, document) = routes().split_for_parts();
+        let (routes, _) = routes().split_for_parts();
         service.register_problems(&settings.notices);
         let shared = Shared {
             service,
@@ -199,7 +197,6 @@ impl Server {
             draining: settings.draining,
             problems: settings.notices,
             shutdown,
-            openapi: openapi::render(&document).into(),
         };
         Self { api: Api(Arc::new(shared)), routes, certificate: settings.certificate, tiles: None }
     }

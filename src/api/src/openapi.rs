@@ -1,6 +1,8 @@
 //! The OpenAPI 3.1 document: each route's own description, plus the parameters and errors that
 //! all routes share.
 
+use std::sync::LazyLock;
+
 use peat_gateway_api_types::{ChangedPath, Problem, WatchHello};
 use peat_gateway_identity::{certificate, oidc, saml};
 use peat_gateway_state::record::Role;
@@ -70,6 +72,12 @@ const PATH_PARAMETERS: &[(&str, &str)] = &[
     ("token_id", "The token ID (not the secret)"),
     ("public_key", "The device's Ed25519 public key: 64 hexadecimal digits"),
 ];
+
+/// Returns the served document. The first call renders it, because most nodes never serve it.
+pub(super) fn text() -> &'static str {
+    static TEXT: LazyLock<String> = LazyLock::new(|| render(&super::routes().into_openapi()));
+    &TEXT
+}
 
 /// Returns the document as JSON text, with the elements that all routes share added.
 pub(super) fn render(document: &Document) -> String {

@@ -10,19 +10,22 @@ pub fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
 
 /// Adds the examples to the help of a top-level command and its subcommands.
 pub fn add(command: Command) -> Command {
-    add_below("", command)
+    add_below("", command, &all().collect::<Vec<_>>())
 }
 
-fn add_below(parent: &str, command: Command) -> Command {
+/// `examples` are those of the parent, so that startup doesn't compare every example with every command.
+fn add_below(parent: &str, command: Command, examples: &[(&str, &str)]) -> Command {
     let path = format!("{parent}{} ", command.get_name());
-    let own = all().filter(|(_, line)| format!("{line} ").starts_with(&path));
+    let mut own = examples.to_vec();
+    own.retain(|(_, line)| line.starts_with(&path) || *line == path.trim_end());
     // A group shows only how to get started; its subcommands have the rest.
     let shown = if command.has_subcommands() { GROUP_EXAMPLES_MAX } else { usize::MAX };
     let text: String = own
+        .iter()
         .take(shown)
         .map(|(comment, line)| format!("\n  {comment}\n  peat-gateway {line}\n"))
         .collect();
-    let command = command.mut_subcommands(|subcommand| add_below(&path, subcommand));
+    let command = command.mut_subcommands(|subcommand| add_below(&path, subcommand, &own));
     if text.is_empty() {
         return command;
     }

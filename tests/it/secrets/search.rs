@@ -8,6 +8,9 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
 use super::canary::Canary;
 
+/// Size of the blocks that are skipped if they contain only zeros.
+const BLOCK_BYTES: usize = 4096;
+
 /// Pairs of a location and the name of a secret found there.
 pub type Found = BTreeSet<(String, &'static str)>;
 
@@ -35,11 +38,17 @@ impl Search {
 
     /// Searches `bytes`, and records matches under the location `location`.
     pub fn scan(&mut self, location: &str, bytes: &[u8]) {
-        for at in 0..bytes.len().saturating_sub(1) {
-            let rest = &bytes[at..];
-            if self.begin[first_two(rest)] {
-                let here = self.forms.iter().filter(|(_, form)| rest.starts_with(form));
-                self.found.extend(here.map(|(name, _)| (location.to_owned(), *name)));
+        for start in (0..bytes.len()).step_by(BLOCK_BYTES) {
+            // Preallocated files are mostly zeros. The extra byte completes the block's last pair.
+            if !self.begin[0] && bytes[start..].starts_with(&[0; BLOCK_BYTES + 1]) {
+                continue;
+            }
+            for at in start..(start + BLOCK_BYTES).min(bytes.len() - 1) {
+                let rest = &bytes[at..];
+                if self.begin[first_two(rest)] {
+                    let here = self.forms.iter().filter(|(_, form)| rest.starts_with(form));
+                    self.found.extend(here.map(|(name, _)| (location.to_owned(), *name)));
+                }
             }
         }
     }
@@ -108,4 +117,15 @@ fn the_scan_finds_what_is_there_in_every_form() {
     }
     assert!(!found(b"nothing of the kind"));
     assert!(!found(&secret[1..]));
+}
+
+#[test]
+fn skipping_zeros_hides_no_secret_at_a_block_boundary() {
+    for secret in [&b"canary secret"[..], b"\0canary secret", b"\0\0\0canary secret"] {
+        for before in BLOCK_BYTES - 4..BLOCK_BYTES + 4 {
+            let mut search = Search::new(&[Canary::sealed("it", secret)]);
+            search.scan("here", &[&vec![0; before][..], secret, &[0; 2 * BLOCK_BYTES]].concat());
+            assert!(!search.found.is_empty(), "{secret:?} after {before} zeros");
+        }
+    }
 }
