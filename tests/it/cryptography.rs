@@ -83,6 +83,8 @@ fn every_cryptographic_dependency_has_a_row() {
 fn the_rsa_crate_gets_no_private_key() {
     for path in crate::house::files(&root().join("src"), "rs") {
         let source = std::fs::read_to_string(&path).expect("a source file");
+        // rustls's name for a PEM label, which has nothing to do with the `rsa` crate.
+        let source = source.replace("SectionKind::RsaPrivateKey", "");
         let found = RSA_PRIVATE_KEY_APIS.iter().find(|name| source.contains(**name));
         assert_eq!(found, None, "{}: use ring or OpenSSL (RUSTSEC-2023-0071)", path.display());
         for rest in source.replace("openssl::rsa::", "").split("rsa::").skip(1) {
