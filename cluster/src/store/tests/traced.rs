@@ -75,7 +75,7 @@ fn entry(number: usize) -> Entry {
 
 fn report(number: usize) {
     let line = format!("acknowledged {}\n", trace::marker(number));
-    std::io::Write::write_all(&mut std::io::stdout().lock(), line.as_bytes()).unwrap();
+    std::io::stdout().lock().write_all(line.as_bytes()).unwrap();
 }
 
 /// Appends entries one at a time, and prints an acknowledgment after each.

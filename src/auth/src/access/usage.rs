@@ -103,7 +103,7 @@ impl Authenticator {
                  log for actions by 'admin'",
                 ago_ms / 60_000
             );
-Problem::new(ProblemKind::ADMIN_TOKEN_USED, message)
+            Problem::new(ProblemKind::ADMIN_TOKEN_USED, message)
         })
     }
 }

@@ -18,10 +18,10 @@ pub(super) async fn watch(Context { providers, registry, problems, .. }: Context
         .map(|metric| Series::register(&registry, &metric));
     let disk = register(&registry, catalog::CRL_DISK.int_gauge_vec());
     let maintenance = providers.clone().maintain_crls(move |states| {
-let shown = series(states);
-for (position, gauge) in gauges.iter_mut().enumerate() {
-gauge.replace(shown.iter().map(|(labels, values)| (labels.clone(), values[position])));
-}
+        let shown = series(states);
+        for (position, gauge) in gauges.iter_mut().enumerate() {
+            gauge.replace(shown.iter().map(|(labels, values)| (labels.clone(), values[position])));
+        }
         disk.with_label_values::<&str>(&[]).set(providers.crl_disk_bytes().cast_signed());
         let failing = shown.values().filter(|[ok, ..]| *ok == 0).count();
         let problem = format!(
