@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal};
 
 use crate::support;
 use crate::support::cluster::command;
-use crate::support::port_range::PortRange;
+use crate::support::ports::PortRange;
 use crate::support::sink_servers::{Kind, Server};
 
 /// A running `dev --plain` and its output lines.

@@ -84,7 +84,8 @@ fn dependencies_point_one_way() {
     assert_eq!(ours("peat-gateway-identity"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-materialized"), set(&["peat-gateway-mesh"]));
     // The chaos suite judges the product from outside, by a model of its own.
-    assert_eq!(ours("peat-gateway-jepsen"), BTreeSet::new());
+    assert_eq!(ours("peat-gateway-jepsen"), set(&["peat-gateway-harness"]));
+    assert_eq!(ours("peat-gateway-harness"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-scim"), BTreeSet::new());
     assert_eq!(ours("peat-gateway-metrics"), BTreeSet::new());
     // Programs that use the client must not have to build RocksDB.

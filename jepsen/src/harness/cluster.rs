@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
+use peat_gateway_harness as harness;
 use serde_json::{Value, json};
 
 use super::api::{Client, Request, Response};
@@ -96,51 +97,43 @@ impl Cluster {
             (0..plan.places).map(|index| network::address(index).to_string()).collect();
         let secrets = Path::new(isolation::MOUNT_ROOT).join("tls");
         files::certificates(&secrets, &hosts)?;
-        let peers: Vec<_> =
-            hosts.iter().take(plan.first).map(|host| format!("{host}:{PEER_PORT}")).collect();
         let key = if plan.seals { ("PEAT_KEK", KEK) } else { ("PEAT_KEY_PROVIDER", "plaintext") };
-        let mut nodes = Vec::new();
+        let (mut members, mut disks) = (Vec::new(), Vec::new());
         for (index, host) in hosts.iter().enumerate() {
             let name = network.name(index);
             let disk = Disk::create(name).with_context(|| format!("create the disk of {name}"))?;
-            let data = disk.mount.join("data").display().to_string();
+            let data = disk.mount.join("data");
+            let mut member = harness::Member::new(name, host, HTTP_PORT, PEER_PORT, data);
+            (member.mesh_port, member.is_initial) = (MESH_PORT, index < plan.first);
+            members.push(member);
+            disks.push(disk);
+        }
+        let cluster = harness::Plan::new(members, &sinks)
+            .with_peer_tls(&secrets)
+            .without_load_balancer()
+            .with(ALLOW_PLAIN_HTTP, "true")
+            .with("PEAT_ADMIN_TOKEN", ADMIN_TOKEN)
+            .with("PEAT_CLUSTER_TOKEN", CLUSTER_TOKEN)
+            .with(key.0, key.1)
+            .with("PEAT_PROMOTE_AFTER_MS", "1000")
+            // Small, so that a node that falls behind soon needs a snapshot.
+            .with("PEAT_SNAPSHOT_ENTRIES", "400")
+            .with("PEAT_LOG_ENTRIES_KEPT", "100")
+            .with("PEAT_COMPARISON_INTERVAL_S", "2")
+            .with("PEAT_SCRUB_INTERVAL_S", "5");
+        let mut nodes = Vec::new();
+        for (index, ((member, environment), disk)) in cluster.nodes().zip(disks).enumerate() {
+            let name = &member.name;
             let log = plan.directory.join(format!("{name}.log"));
             let mut node = Node::new(name, disk, log, plan.binary.clone(), network.enter(index));
-            let tls = |file: &str| secrets.join(file).display().to_string();
-            let first = if index < plan.first { "PEAT_INITIAL_PEERS" } else { "PEAT_JOIN" };
-            for (variable, value) in [
-                ("PEAT_GATEWAY_BIND", format!("{host}:{HTTP_PORT}")),
-                ("PEAT_HTTP_ADVERTISE", format!("http://{host}:{HTTP_PORT}")),
-                (ALLOW_PLAIN_HTTP, "true".to_owned()),
-                ("PEAT_GATEWAY_DATA_DIR", data),
-                ("PEAT_NODE_NAME", name.to_owned()),
-                ("PEAT_ADMIN_TOKEN", ADMIN_TOKEN.to_owned()),
-                (key.0, key.1.to_owned()),
-                ("PEAT_PEER_BIND", format!("{host}:{PEER_PORT}")),
-                ("PEAT_PEER_ADDRESS", format!("{host}:{PEER_PORT}")),
-                (first, peers.join(",")),
-                ("PEAT_CLUSTER_TOKEN", CLUSTER_TOKEN.to_owned()),
-                ("PEAT_PEER_CA", tls("ca.pem")),
-                ("PEAT_PEER_CERT", tls("node.pem")),
-                ("PEAT_PEER_KEY", tls("node.key")),
-                ("PEAT_MESH_BIND", format!("{host}:{MESH_PORT}")),
-                ("PEAT_FILE_SINK_DIR", sinks.display().to_string()),
-                ("PEAT_WEBHOOK_ALLOW_PRIVATE", "true".to_owned()),
-                ("PEAT_DRAIN_LEAD_MS", "0".to_owned()),
-                ("PEAT_PROMOTE_AFTER_MS", "1000".to_owned()),
-                // Small, so that a node that falls behind soon needs a snapshot.
-                ("PEAT_SNAPSHOT_ENTRIES", "400".to_owned()),
-                ("PEAT_LOG_ENTRIES_KEPT", "100".to_owned()),
-                ("PEAT_COMPARISON_INTERVAL_S", "2".to_owned()),
-                ("PEAT_SCRUB_INTERVAL_S", "5".to_owned()),
-            ] {
-                node.environment.insert(variable.to_owned(), value);
+            for (variable, value) in environment {
+                node.environment.insert(variable, value.display().to_string());
             }
             node.environment.extend(plan.environment.clone());
             if plan.clocks {
                 node.fake_clock(&Path::new(isolation::MOUNT_ROOT).join(format!("{name}.clock")))?;
             }
-            node.wanted = index < plan.first;
+            node.wanted = member.is_initial;
             nodes.push(Mutex::new(node));
         }
         let excuses = Mutex::new(vec![None; nodes.len()]);

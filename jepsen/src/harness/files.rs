@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
 use super::recorder::Recorder;
 use super::webhook::delivery;
@@ -14,27 +13,7 @@ use crate::history::{Delivery, Payload};
 /// # Errors
 /// The certificates can't be generated or written.
 pub fn certificates(directory: &Path, hosts: &[String]) -> Result<()> {
-    std::fs::create_dir_all(directory)?;
-    // Valid at any time that a skewed clock may show during a run.
-    let validity = |params: &mut CertificateParams| {
-        params.not_before = rcgen::date_time_ymd(2000, 1, 1);
-        params.not_after = rcgen::date_time_ymd(2100, 1, 1);
-    };
-    let authority_key = KeyPair::generate()?;
-    let mut params = CertificateParams::new(Vec::new())?;
-    params.distinguished_name.push(DnType::CommonName, "pg-jepsen");
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    validity(&mut params);
-    let authority = params.self_signed(&authority_key)?;
-    let issuer = Issuer::new(params, authority_key);
-    let key = KeyPair::generate()?;
-    let mut params = CertificateParams::new(hosts.to_vec())?;
-    validity(&mut params);
-    let certificate = params.signed_by(&key, &issuer)?;
-    std::fs::write(directory.join("ca.pem"), authority.pem())?;
-    std::fs::write(directory.join("node.pem"), certificate.pem())?;
-    std::fs::write(directory.join("node.key"), key.serialize_pem())?;
-    Ok(())
+    Ok(peat_gateway_harness::certificates::generate(directory, hosts)?)
 }
 
 /// Records the events that a file sink has written. There is one file per epoch, and they are read in order.

@@ -1,12 +1,12 @@
 //! One gateway node: its process, disk, clock and log.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
+use peat_gateway_harness::{Process, gateway_command, log_tail};
+use rustix::process::Signal;
 
 use super::disk::Disk;
 
@@ -35,7 +35,7 @@ pub struct Node {
     through: Vec<String>,
     /// The file from which libfaketime reads the node's clock; `None` if the clock isn't faked.
     clock: Option<PathBuf>,
-    child: Option<Child>,
+    process: Process,
     /// Whether the node should be running, and is therefore restarted when it exits.
     pub wanted: bool,
 }
@@ -53,6 +53,7 @@ impl Node {
         Self {
             name: name.to_owned(),
             disk,
+            process: Process::new(log.clone()),
             log,
             tested: binary.clone(),
             binary,
@@ -60,7 +61,6 @@ impl Node {
             files_max: None,
             through,
             clock: None,
-            child: None,
             wanted: true,
         }
     }
@@ -106,28 +106,19 @@ impl Node {
     /// # Errors
     /// The binary can't be started.
     pub fn start(&mut self) -> Result<()> {
-        if self.child.is_some() {
+        if self.process.is_started() {
             return Ok(());
         }
-        let log =
-            File::options().create(true).append(true).open(&self.log).context("open the log")?;
-        let mut arguments = self.through.clone();
+        let mut wrapper = self.through.clone();
         if let Some(files) = self.files_max {
-            arguments.extend(["prlimit".to_owned(), format!("--nofile={files}")]);
+            wrapper.extend(["prlimit".to_owned(), format!("--nofile={files}")]);
         }
-        arguments.push(self.binary.display().to_string());
-        let mut command = Command::new(&arguments[0]);
-        command.args(&arguments[1..]).arg("serve");
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("PEAT_")) {
-            command.env_remove(name);
-        }
-        command.envs(&self.environment).env("RUST_BACKTRACE", "1").stdin(Stdio::null());
+        let mut command = gateway_command(&wrapper, &self.binary);
+        command.arg("serve").envs(&self.environment).env("RUST_BACKTRACE", "1");
         if self.binary != self.tested && !allows_plain_http(&self.binary) {
             command.env_remove(ALLOW_PLAIN_HTTP);
         }
-        command.stdout(log.try_clone().context("duplicate the log handle")?).stderr(log);
-        let child = command.spawn().with_context(|| format!("start {}", self.binary.display()))?;
-        self.child = Some(child);
+        self.process.start(&mut command).with_context(|| format!("start {}", self.name))?;
         self.wanted = true;
         Ok(())
     }
@@ -135,31 +126,22 @@ impl Node {
     /// Returns the PID if the node is running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
-        self.child.as_ref().map(Child::id)
+        self.process.pid()
     }
 
     /// Sends a signal to the node's process, if there is one.
     pub fn signal(&self, signal: Signal) {
-        let pid = self.pid().and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw);
-        if let Some(pid) = pid {
-            // Signaling a process that has just exited fails, which is harmless.
-            kill_process(pid, signal).ok();
-        }
+        self.process.signal(signal);
     }
 
     /// Sends SIGKILL to the node's process, and waits for the exit.
     pub fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().ok();
-            child.wait().ok();
-        }
+        self.process.kill();
     }
 
     /// Returns the exit status if the process has exited on its own. Each exit is reported only once.
     pub fn take_exit_status(&mut self) -> Option<ExitStatus> {
-        let status = self.child.as_mut()?.try_wait().ok()??;
-        self.child = None;
-        Some(status)
+        self.process.take_exit_status()
     }
 
     /// Simulates a power cut on this node only.
@@ -177,8 +159,7 @@ impl Node {
     /// Returns the last nonempty line of the node's log, to explain an exit.
     #[must_use]
     pub fn last_log_line(&self) -> String {
-        let text = std::fs::read_to_string(&self.log).unwrap_or_default();
-        text.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default().to_owned()
+        log_tail(&self.log, 1)
     }
 }
 
@@ -193,6 +174,7 @@ fn allows_plain_http(build: &Path) -> bool {
 
 impl Drop for Node {
     fn drop(&mut self) {
+        // The process must be gone before its disk is unmounted.
         self.kill();
     }
 }

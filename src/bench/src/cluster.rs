@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::anyhow;
+use peat_gateway_harness::leader_url;
 
 use super::http::Connection;
 use super::http2::{Http2, Method, Request};
@@ -107,8 +108,8 @@ async fn find_leader(hosts: &[String], protocol: Protocol) -> Option<usize> {
                 if connection.send("GET", "/cluster", "").await.ok() != Some(200) {
                     continue;
                 }
-                let body = connection.body();
-                let Some(leader) = gateway_leader(body) else { continue };
+                let cluster = serde_json::from_slice(connection.body()).unwrap_or_default();
+                let Some(leader) = leader_url(&cluster) else { continue };
                 return hosts.iter().position(|host| leader.ends_with(&format!("//{host}")));
             }
             Protocol::Etcd => {
@@ -123,15 +124,6 @@ async fn find_leader(hosts: &[String], protocol: Protocol) -> Option<usize> {
         }
     }
     None
-}
-
-/// Extracts the leader's address from the gateway's cluster status.
-fn gateway_leader(body: &[u8]) -> Option<String> {
-    let cluster: serde_json::Value = serde_json::from_slice(body).ok()?;
-    let leader = cluster["leader"].as_str()?;
-    let nodes = cluster["nodes"].as_array()?;
-    let leads = |node: &&serde_json::Value| node["node_id"] == leader && node["role"] == "leader";
-    nodes.iter().find(leads)?["address"].as_str().map(str::to_owned)
 }
 
 /// Creates an empty directory for a cluster. Previous content is removed and the removal is synced, so that

@@ -33,7 +33,7 @@ pub(super) async fn start(
             .arg(format!("--initial-advertise-peer-urls={}", peer(node)))
             .arg(format!("--initial-cluster={}", members.join(",")))
             .env("ETCD_UNSUPPORTED_ARCH", std::env::consts::ARCH);
-        servers.add(command, directory.join(format!("n{node}.log")))?;
+        servers.add(command, directory.join(format!("n{node}.log")));
     }
     let hosts = ports[..3].iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let mut cluster = Cluster { protocol: Protocol::Etcd, hosts, servers };

@@ -44,7 +44,7 @@ pub(super) async fn measure(cluster: &mut Cluster, kills: usize) -> anyhow::Resu
         let killed = async {
             acks.after(Instant::now() + STEADY).await?;
             let killed = Instant::now();
-            cluster.servers.kill(leader)?;
+            cluster.servers.kill(leader);
             let back = acks.after(killed).await?;
             acks.after(back + STEADY).await?;
             anyhow::Ok(killed)

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use peat_gateway_cli::tool::gateway_command;
+use peat_gateway_harness::{Member, Plan};
 
 use super::cluster::{Cluster, reset_directory};
 use super::load::create_records;
@@ -30,32 +31,25 @@ pub(super) async fn start(directory: &Path, registers: usize) -> anyhow::Result<
 pub(super) fn prepare(directory: &Path, arguments: &[PathBuf]) -> anyhow::Result<Cluster> {
     reset_directory(directory)?;
     let ports = free_ports(6)?;
-    let peers: Vec<_> = ports[3..].iter().map(|port| format!("127.0.0.1:{port}")).collect();
-    let hosts: Vec<_> = ports[..3].iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let member = |node: usize| {
+        let name = format!("node-{node}");
+        Member::new(&name, "127.0.0.1", ports[node], ports[node + 3], directory.join(&name))
+    };
     let (mut key, mut token) = ([0; 32], [0; 32]);
     getrandom::fill(&mut key).context("could not generate a key")?;
     getrandom::fill(&mut token).context("could not generate a token")?;
-    let mut servers = Servers::default();
-    for node in 0..3 {
+    let plan = Plan::new((0..3).map(member).collect(), &directory.join("sinks"))
+        .with("PEAT_KEK", hex::encode(key))
+        .with("PEAT_CLUSTER_TOKEN", hex::encode(token))
+        .with("PEAT_IDP_ALLOW_PRIVATE", "true")
+        .with("PEAT_LOG", "warn,openraft=error");
+    let (mut hosts, mut servers) = (Vec::new(), Servers::default());
+    for (member, environment) in plan.nodes() {
         let mut command =
             gateway_command(|_| false).context("could not find the gateway's binary")?;
-        command
-            .args(arguments)
-            .env("PEAT_GATEWAY_BIND", &hosts[node])
-            .env("PEAT_HTTP_ADVERTISE", format!("http://{}", hosts[node]))
-            .env("PEAT_GATEWAY_DATA_DIR", directory.join(format!("node-{node}")))
-            .env("PEAT_NODE_NAME", format!("node-{node}"))
-            .env("PEAT_KEK", hex::encode(key))
-            .env("PEAT_PEER_BIND", &peers[node])
-            .env("PEAT_PEER_ADDRESS", &peers[node])
-            .env("PEAT_INITIAL_PEERS", peers.join(","))
-            .env("PEAT_CLUSTER_TOKEN", hex::encode(token))
-            .env("PEAT_MESH_BIND", "127.0.0.1:0")
-            .env("PEAT_FILE_SINK_DIR", directory.join("sinks"))
-            .env("PEAT_WEBHOOK_ALLOW_PRIVATE", "true")
-            .env("PEAT_IDP_ALLOW_PRIVATE", "true")
-            .env("PEAT_LOG", "warn,openraft=error");
-        servers.add(command, directory.join(format!("node-{node}.log")))?;
+        command.args(arguments).envs(environment);
+        servers.add(command, directory.join(format!("{}.log", member.name)));
+        hosts.push(member.http_address());
     }
     Ok(Cluster { protocol: Protocol::Gateway, hosts, servers })
 }

@@ -66,10 +66,10 @@ pub(super) async fn measure(
     for round in 0..rounds {
         // Never restart the leader: this row measures startup, not an election.
         let node = (many.leader().await? + 1 + round % 2) % many.hosts.len();
-        many.servers.terminate(node)?;
+        many.servers.terminate(node);
         many.servers.wait_for_exit(node).await?;
         growth.ready_after_stop.push(restart(&mut many, node).await?);
-        many.servers.kill(node)?;
+        many.servers.kill(node);
         growth.ready_after_kill.push(restart(&mut many, node).await?);
     }
     tokio::time::sleep(sizes.rest).await;

@@ -98,7 +98,7 @@ pub(super) async fn measure(
             .collect();
         tokio::time::sleep(undisturbed).await;
         let signalled = begin.elapsed();
-        cluster.servers.terminate(leader)?;
+        cluster.servers.terminate(leader);
         cluster.wait_for_new_leader(leader).await?;
         let changed = begin.elapsed();
         let exited = cluster.servers.wait_for_exit(leader).await;

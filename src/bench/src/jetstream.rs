@@ -54,7 +54,7 @@ impl JetStream {
             std::fs::write(&file, text)?;
             let mut command = foreign(binary);
             command.arg("-c").arg(&file);
-            servers.add(command, directory.join(format!("n{node}.log")))?;
+            servers.add(command, directory.join(format!("n{node}.log")));
         }
         servers.start_all()?;
         let urls: Vec<_> =

@@ -49,9 +49,6 @@ mod journal;
 mod lanes;
 mod metrics;
 mod open;
-#[cfg(test)]
-#[path = "../../../cluster/tests/it/support/ports.rs"]
-mod ports;
 mod progress;
 pub mod redaction;
 mod render;

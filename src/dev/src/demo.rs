@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 
 use peat_gateway_cli::{chain, tool};
 use peat_gateway_client::{Client, Error};
+use peat_gateway_harness::{self as harness, Environment, Member};
 use serde_json::Value;
 
-use super::certificates::Secrets;
 use super::directory::Directory;
 use super::names::MESH_NODE;
 use super::plan::Plan;
-use super::process::{Process, tail_of};
+use super::process::Child;
+use super::secrets::Secrets;
 use super::sink_tail::SinkTail;
 use super::status::DemoStatus;
 use super::{Arguments, DevError};
@@ -22,12 +23,14 @@ use super::{Arguments, DevError};
 const MESSAGES_KEPT: usize = 50;
 /// Number of sink lines printed per second in plain mode.
 const SINK_LINES_PRINTED: usize = 3;
+/// Number of lines at the end of the mesh node's log that are searched for its status.
+const STATUS_LINES_SEARCHED: usize = 12;
 
 /// The gateway nodes, the mesh node, and the displayed status.
 pub(super) struct Demo {
     pub(super) directory: PathBuf,
-    pub(super) nodes: Vec<Process>,
-    pub(super) mesh_node: Option<Process>,
+    pub(super) nodes: Vec<Child>,
+    pub(super) mesh_node: Option<Child>,
     /// An API client that tries each node in turn.
     pub(super) client: Client,
     /// The port that the mesh node listens on.
@@ -67,15 +70,10 @@ impl Demo {
         http_ports: Vec<u16>,
         arguments: &Arguments,
     ) -> Result<Self, DevError> {
-        let secrets = Secrets::load_or_generate(directory, arguments.nodes)?;
         let sink = directory.subdirectory("sink")?;
         let urls: Vec<String> =
             http_ports.iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
-        let mut nodes = Vec::new();
-        for (node, http_port) in (1u16..).zip(http_ports) {
-            let home = directory.subdirectory(&format!("node-{node}"))?;
-            nodes.push(gateway_node(node, http_port, home, &sink, plan, &secrets));
-        }
+        let nodes = gateway_nodes(directory, plan, &http_ports, &sink)?;
         let client =
             client(&urls).map_err(|source| DevError::Step { step: "create a client", source })?;
         Ok(Self {
@@ -128,7 +126,7 @@ impl Demo {
         self.printing = true;
     }
 
-    fn processes(&mut self) -> impl Iterator<Item = &mut Process> {
+    fn processes(&mut self) -> impl Iterator<Item = &mut Child> {
         self.nodes.iter_mut().chain(self.mesh_node.as_mut())
     }
 
@@ -142,7 +140,7 @@ impl Demo {
                 return Err(DevError::Died {
                     name: process.name().to_owned(),
                     how,
-                    log: process.log(),
+                    log: process.log().to_owned(),
                     tail: process.log_tail(),
                 });
             }
@@ -168,7 +166,7 @@ impl Demo {
         }
         self.status.fetch(&self.client, &self.sink_id).await;
         self.sink.poll();
-        let written = self.mesh_node.as_ref().and_then(|node| written_by(&node.log()));
+        let written = self.mesh_node.as_ref().and_then(|node| written_by(node.log()));
         // Log messages can push the status line out of the log's tail. That doesn't undo any writes.
         self.status.sample(written.unwrap_or_else(|| self.status.totals().0), self.sink.total());
     }
@@ -215,7 +213,7 @@ impl Demo {
             mesh_node.terminate();
             self.report_end(&mut mesh_node).await;
         }
-        for node in &mut self.nodes {
+        for node in &self.nodes {
             node.terminate();
         }
         let mut nodes = std::mem::take(&mut self.nodes);
@@ -224,7 +222,7 @@ impl Demo {
         }
     }
 
-    async fn report_end(&mut self, process: &mut Process) {
+    async fn report_end(&mut self, process: &mut Child) {
         if let Some(wrong) = process.wait().await {
             self.log(&format!("{} {wrong}", process.name()));
         }
@@ -272,42 +270,35 @@ impl Demo {
     }
 }
 
-/// Builds the process definition for a gateway node. Nodes are numbered from 1.
-fn gateway_node(
-    node: u16,
-    http_port: u16,
-    home: PathBuf,
-    sink: &Path,
+/// Builds the process definitions of the gateway nodes, which are numbered from 1.
+fn gateway_nodes(
+    directory: &Directory,
     plan: &Plan,
-    secrets: &Secrets,
-) -> Process {
-    let local = |port: &u16| format!("127.0.0.1:{port}");
-    let peers: Vec<String> = plan.peer_ports.iter().map(local).collect();
-    let own = peers[usize::from(node) - 1].clone();
-    let environment: Vec<(&'static str, OsString)> = vec![
-        ("PEAT_GATEWAY_BIND", local(&http_port).into()),
-        ("PEAT_GATEWAY_DATA_DIR", home.join("data").into()),
-        ("PEAT_NODE_NAME", format!("node-{node}").into()),
-        ("PEAT_PEER_BIND", own.clone().into()),
-        ("PEAT_PEER_ADDRESS", own.into()),
-        ("PEAT_INITIAL_PEERS", peers.join(",").into()),
-        ("PEAT_CLUSTER_TOKEN_FILE", secrets.cluster_token.clone().into()),
-        ("PEAT_KEK_FILE", secrets.kek.clone().into()),
-        ("PEAT_PEER_CA", secrets.authority().into()),
-        ("PEAT_PEER_CERT", secrets.certificate(node).into()),
-        ("PEAT_PEER_KEY", secrets.key(node).into()),
-        ("PEAT_MESH_BIND", "127.0.0.1:0".into()),
-        ("PEAT_FILE_SINK_DIR", sink.into()),
-        ("PEAT_WEBHOOK_ALLOW_PRIVATE", "true".into()),
-        // No load balancer watches /readyz here.
-        ("PEAT_DRAIN_LEAD_MS", "0".into()),
-    ];
-    Process::new(format!("node-{node}"), vec!["serve".into()], environment, home)
+    http_ports: &[u16],
+    sink: &Path,
+) -> Result<Vec<Child>, DevError> {
+    let secrets = Secrets::load_or_generate(directory)?;
+    let mut members = Vec::new();
+    for (number, (http_port, peer_port)) in (1..).zip(http_ports.iter().zip(&plan.peer_ports)) {
+        let name = format!("node-{number}");
+        let data = directory.subdirectory(&name)?.join("data");
+        members.push(Member::new(&name, "127.0.0.1", *http_port, *peer_port, data));
+    }
+    let cluster = harness::Plan::new(members, sink)
+        .with("PEAT_CLUSTER_TOKEN_FILE", secrets.cluster_token)
+        .with("PEAT_KEK_FILE", secrets.kek)
+        .with_peer_tls(&secrets.tls)
+        .without_load_balancer();
+    let define = |(member, environment): (&Member, Environment)| {
+        let home = directory.path().join(&member.name);
+        Child::new(member.name.clone(), vec!["serve".into()], environment, &home)
+    };
+    Ok(cluster.nodes().map(define).collect())
 }
 
 impl Demo {
     /// Builds the process definition for the mesh node. Its credentials must already be in `home`.
-    pub(super) fn describe_mesh_node(&self, home: PathBuf, rate: u32) -> Process {
+    pub(super) fn describe_mesh_node(&self, home: PathBuf, rate: u32) -> Child {
         let arguments: Vec<OsString> = vec![
             "mesh-node".into(),
             "--name".into(),
@@ -331,7 +322,8 @@ impl Demo {
         ];
         // The emulated version makes Automerge log dozens of harmless warnings per second, which bury the status lines.
         let log = std::env::var_os("PEAT_LOG").unwrap_or_else(|| "warn,automerge=error".into());
-        Process::new("mesh-node".into(), arguments, vec![("PEAT_LOG", log)], home)
+        let environment = Environment::from([("PEAT_LOG".to_owned(), log)]);
+        Child::new("mesh-node".into(), arguments, environment, &home)
     }
 
     /// Creates a client for a single node, for readiness checks.
@@ -348,7 +340,7 @@ fn client(urls: &[String]) -> Result<Client, Error> {
 
 /// Returns the number of changes that the mesh node has written in all runs, from its latest status line.
 fn written_by(log: &Path) -> Option<u64> {
-    let tail = tail_of(log).unwrap_or_default();
+    let tail = harness::log_tail(log, STATUS_LINES_SEARCHED);
     let status = tail.lines().rev().find_map(|line| serde_json::from_str::<Value>(line).ok());
     status?.get("written_in_all_runs")?.as_u64()
 }

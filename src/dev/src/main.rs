@@ -10,7 +10,6 @@
 //! Nodes are separate processes, as in production, and are unaware of `dev`. However this process exits, its
 //! children exit with it ([`process`]).
 
-mod certificates;
 mod demo;
 mod directory;
 mod input;
@@ -18,6 +17,7 @@ mod names;
 mod plan;
 mod process;
 mod screen;
+mod secrets;
 mod setup;
 mod sink_tail;
 mod status;
@@ -192,7 +192,7 @@ impl DevError {
     }
 }
 
-/// Runs the demo until the user quits. Must be polled on the main thread (see [`process::Process::start`]).
+/// Runs the demo until the user quits. Must be polled on the main thread (see [`process::Child::start`]).
 ///
 /// # Errors
 /// See [`DevError`]. All children have exited when this returns.

@@ -27,9 +27,6 @@ mod node_state;
 mod observation;
 mod observer;
 mod organization;
-#[cfg(test)]
-#[path = "../../../cluster/tests/it/support/ports.rs"]
-mod ports;
 mod reply;
 #[cfg(test)]
 mod tests;

@@ -21,8 +21,8 @@ use crate::support::{self, cli, now_ms, ports, root, wait_for};
 const TIMEOUT: Duration = Duration::from_secs(90);
 const SIGNING_SECRET: &str = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz";
 const SCRAPE_EXPIRY: &str = "peat_scrape_token_expiry_timestamp_seconds";
-/// The CAs of the tests have rcgen's default validity, which ends with the year 4095.
-const CA_EXPIRY: f64 = 67_090_118_400.0;
+/// The harness's certificates expire at the start of the year 2100.
+const CA_EXPIRY: f64 = 4_102_444_800.0;
 
 #[test]
 fn nodes_export_what_alerts_need_and_no_stale_series() {

@@ -2,17 +2,11 @@
 
 use std::path::Path;
 
+pub use peat_gateway_harness::certificates::{CA, CERT, KEY};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     SanType,
 };
-
-/// The file name of the CA certificate.
-pub const CA: &str = "ca.pem";
-/// The file name of a node's certificate.
-pub const CERT: &str = "node.pem";
-/// The file name of a node's private key.
-pub const KEY: &str = "node.key";
 
 /// A certificate authority that signs node certificates for one test.
 pub struct TestCa {

@@ -1,18 +1,18 @@
 //! Gateway nodes as separate processes, configured as in production: mutual TLS, a shared key and a shared token.
 
-use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
+use peat_gateway_harness::ports::{self, PortRange};
+use peat_gateway_harness::{
+    Environment, Member, Plan, Process, certificates, gateway_command, leader_url,
+};
 use rustix::process::{Pid, Signal};
 
 use super::api::Api;
-use super::certificates::{self, TestCa};
 use super::net::Network;
-use super::port_range::PortRange;
-use super::{ports, wait_for};
+use super::wait_for;
 
 /// The binary of this build.
 pub const BINARY: &str = env!("CARGO_BIN_EXE_peat-gateway");
@@ -52,8 +52,8 @@ pub struct NodeProcess {
     /// A command that wraps the node's command, such as `nsenter` or `strace`.
     pub wrapper: Vec<String>,
     host: String,
-    environment: BTreeMap<String, String>,
-    child: Option<Child>,
+    environment: Environment,
+    process: Process,
     /// Each formation binds its own port, counting up from `PEAT_MESH_BIND`.
     _mesh_ports: PortRange,
 }
@@ -99,58 +99,36 @@ impl Cluster {
         let root = tempfile::tempdir().expect("a temporary directory");
         let sinks = root.path().join("sinks");
         std::fs::create_dir_all(&sinks).expect("the sink directory");
-        let numbered: Vec<_> = (1..=count)
+        let (members, extras): (Vec<_>, Vec<_>) = (1..=count)
             .map(|number| {
-                let location = location(root.path(), number);
-                (number, location, ports::free(), ports::free(), PortRange::claim())
+                let NodeLocation { host, data, wrapper } = location(root.path(), number);
+                let (name, mesh_ports) = (format!("node-{number}"), PortRange::claim());
+                let mut member = Member::new(&name, &host, ports::free(), ports::free(), data);
+                member.mesh_port = mesh_ports.first;
+                (member, (wrapper, mesh_ports))
             })
-            .collect();
-        let hosts: Vec<_> =
-            numbered.iter().map(|(_, location, ..)| location.host.clone()).collect();
-        let authority = TestCa::new("test cluster");
-        certificates::write(root.path(), certificates::CA, &authority.pem);
-        authority.sign_for(&hosts, 2100).write(root.path());
-        let peers: Vec<_> = numbered
-            .iter()
-            .map(|(_, location, _, peer, _)| format!("{}:{peer}", location.host))
-            .collect();
-        let nodes = numbered
-            .into_iter()
-            .map(|(number, location, http_port, peer_port, mesh_ports)| {
-                let NodeLocation { host, data, wrapper } = location;
-                let tls = |name: &str| root.path().join(name).display().to_string();
-                let environment = BTreeMap::from(
-                    [
-                        ("PEAT_GATEWAY_BIND", format!("{host}:{http_port}")),
-                        ("PEAT_HTTP_ADVERTISE", format!("http://{host}:{http_port}")),
-                        ("PEAT_GATEWAY_DATA_DIR", data.display().to_string()),
-                        ("PEAT_NODE_NAME", format!("node-{number}")),
-                        ("PEAT_ADMIN_TOKEN", ADMIN_TOKEN.to_owned()),
-                        ("PEAT_KEK", KEK.to_owned()),
-                        ("PEAT_PEER_BIND", format!("{host}:{peer_port}")),
-                        ("PEAT_PEER_ADDRESS", format!("{host}:{peer_port}")),
-                        ("PEAT_INITIAL_PEERS", peers.join(",")),
-                        ("PEAT_CLUSTER_TOKEN", CLUSTER_TOKEN.to_owned()),
-                        ("PEAT_PEER_CA", tls("ca.pem")),
-                        ("PEAT_PEER_CERT", tls("node.pem")),
-                        ("PEAT_PEER_KEY", tls("node.key")),
-                        ("PEAT_MESH_BIND", format!("{host}:{}", mesh_ports.first)),
-                        ("PEAT_FILE_SINK_DIR", sinks.display().to_string()),
-                        ("PEAT_WEBHOOK_ALLOW_PRIVATE", "true".to_owned()),
-                        ("PEAT_DRAIN_LEAD_MS", "0".to_owned()),
-                    ]
-                    .map(|(name, value)| (name.to_owned(), value)),
-                );
+            .unzip();
+        let hosts: Vec<_> = members.iter().map(|member| member.host.clone()).collect();
+        certificates::generate(root.path(), &hosts).expect("the certificates");
+        let plan = Plan::new(members, &sinks)
+            .with("PEAT_ADMIN_TOKEN", ADMIN_TOKEN)
+            .with("PEAT_KEK", KEK)
+            .with("PEAT_CLUSTER_TOKEN", CLUSTER_TOKEN)
+            .with_peer_tls(root.path())
+            .without_load_balancer();
+        let nodes = (plan.nodes().zip(extras))
+            .map(|((member, environment), (wrapper, mesh_ports))| {
+                let log = root.path().join(format!("{}.log", member.name));
                 NodeProcess {
-                    http_port,
-                    peer_port,
-                    data,
-                    log: root.path().join(format!("node-{number}.log")),
+                    http_port: member.http_port,
+                    peer_port: member.peer_port,
+                    data: member.data.clone(),
+                    process: Process::new(log.clone()),
+                    log,
                     binary: PathBuf::from(BINARY),
                     wrapper,
-                    host,
+                    host: member.host.clone(),
                     environment,
-                    child: None,
                     _mesh_ports: mesh_ports,
                 }
             })
@@ -190,7 +168,7 @@ impl Cluster {
     /// Sets an environment variable on all nodes, for their next start.
     pub fn set(&mut self, name: &str, value: &str) {
         for node in &mut self.nodes {
-            node.environment.insert(name.to_owned(), value.to_owned());
+            node.set(name, value);
         }
     }
 
@@ -227,14 +205,7 @@ impl Cluster {
         let any = self.any();
         wait_for("a leader", READY_TIMEOUT, || async {
             let cluster = any.get_json("/cluster").await?;
-            let leader = cluster["leader"].as_str().ok_or("no leader")?.to_owned();
-            let address = cluster["nodes"]
-                .as_array()
-                .ok_or("no nodes")?
-                .iter()
-                .find(|node| node["node_id"] == leader && node["role"] == "leader")
-                .and_then(|node| node["address"].as_str().map(str::to_owned))
-                .ok_or_else(|| format!("{leader} doesn't have the leader role: {cluster}"))?;
+            let address = leader_url(&cluster).ok_or_else(|| format!("no leader: {cluster}"))?;
             self.nodes
                 .iter()
                 .position(|node| node.url() == address && node.is_started())
@@ -273,7 +244,7 @@ impl NodeProcess {
 
     /// Sets an environment variable for the node's next start.
     pub fn set(&mut self, name: &str, value: &str) {
-        self.environment.insert(name.to_owned(), value.to_owned());
+        self.environment.insert(name.to_owned(), value.into());
     }
 
     /// Removes an environment variable for the node's next start.
@@ -289,30 +260,20 @@ impl NodeProcess {
 
     /// Starts the node's process, unless it is running.
     pub fn start(&mut self) {
-        if self.is_started() {
-            return;
-        }
-        let log = File::options().create(true).append(true).open(&self.log).expect("the log file");
-        let mut command = wrapped_command(&self.wrapper, &self.binary);
-        command.arg("serve").envs(&self.environment);
-        self.child = Some(
-            command
-                .stdin(Stdio::null())
-                .stdout(log.try_clone().expect("the log file twice"))
-                .stderr(log)
-                .spawn()
-                .expect("the gateway starts"),
-        );
+        let mut command = gateway_command(&self.wrapper, &self.binary);
+        self.process
+            .start(command.arg("serve").envs(&self.environment))
+            .expect("the gateway starts");
     }
 
     /// Whether the test has started the node and not yet collected its exit. A crashed node still counts.
     pub fn is_started(&self) -> bool {
-        self.child.is_some()
+        self.process.is_started()
     }
 
     /// Returns the PID if the node is running.
     pub fn pid(&self) -> Option<u32> {
-        self.child.as_ref().map(Child::id)
+        self.process.pid()
     }
 
     /// `host:port` at which the other nodes reach this node.
@@ -322,65 +283,51 @@ impl NodeProcess {
 
     /// `host:port` at which devices reach this node when it is the leader.
     pub fn mesh_address(&self) -> &str {
-        self.environment.get("PEAT_MESH_BIND").expect("every test node has one")
+        self.environment["PEAT_MESH_BIND"].to_str().expect("an address is text")
     }
 
     /// Whether the node has no live process.
     pub fn has_exited(&mut self) -> bool {
-        match self.child.as_mut().map(Child::try_wait) {
-            Some(status) => status.expect("the process status").is_some(),
-            None => true,
-        }
+        !self.is_started() || self.process.exit_status().is_some()
     }
 
     /// Sends SIGKILL, and waits for the process to exit.
     pub fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().expect("the process can be killed");
-            child.wait().expect("the process exits");
-        }
+        self.process.kill();
     }
 
     /// Sends SIGSTOP, which suspends the process until it is killed or thawed.
     pub fn freeze(&self) {
-        if let Some(child) = &self.child {
-            super::freeze(Pid::from_child(child));
+        if let Some(pid) = self.pid().and_then(|pid| Pid::from_raw(pid.cast_signed())) {
+            super::freeze(pid);
         }
     }
 
     /// Sends SIGCONT, which resumes a frozen process.
     pub fn thaw(&self) {
-        self.signal(Signal::CONT);
+        self.process.signal(Signal::CONT);
     }
 
     /// Sends SIGHUP, so that the node reloads its certificate and token files.
     pub fn send_sighup(&self) {
-        self.signal(Signal::HUP);
+        self.process.signal(Signal::HUP);
     }
 
     /// Sends SIGTERM without waiting. See [`NodeProcess::wait_exit`].
     pub fn terminate(&self) {
-        self.signal(Signal::TERM);
+        self.process.signal(Signal::TERM);
     }
 
     /// Sends SIGTERM, and waits for the process to exit.
     pub fn stop(&mut self) -> Option<ExitStatus> {
-        self.signal(Signal::TERM);
-        self.child.take().map(|mut child| child.wait().expect("the process exits"))
+        self.process.stop(Signal::TERM)
     }
 
     /// Waits until the process exits on its own.
     pub async fn wait_exit(&mut self, limit: Duration) -> ExitStatus {
-        let child = self.child.as_mut().expect("the process was started");
-        let start = std::time::Instant::now();
-        loop {
-            if let Some(status) = child.try_wait().expect("the process status") {
-                self.child = None;
-                return status;
-            }
-            assert!(start.elapsed() < limit, "the node didn't exit; its log:\n{}", self.log_tail());
-            tokio::time::sleep(super::POLL_INTERVAL).await;
-        }
+        assert!(self.is_started(), "the node wasn't started");
+        let status = self.process.wait(limit).await;
+        status.unwrap_or_else(|| panic!("the node didn't exit; its log:\n{}", self.log_tail()))
     }
 
     /// Waits until the node's log contains `text`. A metric may show an event before the log does.
@@ -396,50 +343,22 @@ impl NodeProcess {
     pub fn log_tail(&self) -> String {
         super::log_tail(&self.log)
     }
-
-    fn signal(&self, signal: Signal) {
-        if let Some(child) = &self.child {
-            let pid = Pid::from_raw(child.id() as i32).expect("a process id");
-            rustix::process::kill_process(pid, signal).expect("the process can be signaled");
-        }
-    }
 }
 
 impl Drop for NodeProcess {
     fn drop(&mut self) {
         if std::thread::panicking() && self.log.exists() {
-            let state = match self.child.as_mut().map(Child::try_wait) {
-                Some(Ok(Some(status))) => format!("exited on its own, {status}"),
-                Some(_) => "running".to_owned(),
+            let state = match self.process.exit_status() {
+                Some(status) => format!("exited on its own, {status}"),
+                None if self.is_started() => "running".to_owned(),
                 None => "stopped".to_owned(),
             };
             eprintln!("--- {} ({state}) ---\n{}", self.log.display(), self.log_tail());
         }
-        self.kill();
     }
 }
 
 /// Returns a command for the gateway's binary that inherits no `PEAT_` or `OTEL_` variable.
 pub fn command() -> Command {
-    wrapped_command(&[], Path::new(BINARY))
-}
-
-/// Returns a command that runs `binary` through a wrapper. The wrapper must `exec` the binary, so that signals to the
-/// child reach the gateway.
-fn wrapped_command(wrapper: &[String], binary: &Path) -> Command {
-    let mut command = match wrapper {
-        [] => Command::new(binary),
-        [program, arguments @ ..] => {
-            let mut command = Command::new(program);
-            command.args(arguments).arg(binary);
-            command
-        }
-    };
-    let is_setting = |name: &str| name.starts_with("PEAT_") || name.starts_with("OTEL_");
-    for (name, _) in std::env::vars().filter(|(name, _)| is_setting(name)) {
-        command.env_remove(name);
-    }
-    // Keeps the contexts and sessions of whoever runs the tests out of reach. Nothing can be created under this path.
-    command.env("XDG_CONFIG_HOME", "/dev/null").env("XDG_STATE_HOME", "/dev/null");
-    command
+    gateway_command(&[], Path::new(BINARY))
 }

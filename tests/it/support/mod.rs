@@ -14,9 +14,6 @@ pub mod key_servers;
 pub mod kubernetes_mock;
 pub mod load;
 pub mod net;
-pub mod port_range;
-#[path = "../../../cluster/tests/it/support/ports.rs"]
-pub mod ports;
 pub mod previous;
 pub mod provider;
 pub mod proxy;
@@ -35,6 +32,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+pub use peat_gateway_harness::ports;
 use rustix::process::{Pid, Signal};
 
 /// Returns the root of the clone that is running the test. The `env!` macro would return the clone
@@ -91,9 +89,7 @@ pub fn freeze(pid: Pid) {
 
 /// Returns the last 40 lines of a log file, or nothing if the file can't be read.
 pub fn log_tail(log: &Path) -> String {
-    let text = std::fs::read_to_string(log).unwrap_or_default();
-    let lines: Vec<_> = text.lines().collect();
-    lines[lines.len().saturating_sub(40)..].join("\n")
+    peat_gateway_harness::log_tail(log, 40)
 }
 
 /// Builds the runtime for a scenario.

@@ -1,7 +1,5 @@
 //! Real nodes in this process, on free loopback ports, each with a temporary data directory.
 
-pub(crate) mod ports;
-
 use std::fs::{File, TryLockError};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -13,6 +11,7 @@ use peat_gateway_cluster::{
     MembershipCommand, MembershipConfig, MembershipError, Node, NodeStatus, ProposeError, Role,
     StartError, View, WriteLimits,
 };
+use peat_gateway_harness::ports;
 use peat_gateway_state::command::{CreateOrganization, InitializeCluster};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{AuditAction, ClusterSettings, OrganizationQuotas};

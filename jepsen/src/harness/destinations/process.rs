@@ -1,12 +1,11 @@
 //! A destination's server process, its directory, and the clients that run next to it.
 
-use std::fs::File;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
 use crate::harness::network::{self, Network};
 use crate::harness::{command, isolation};
@@ -22,8 +21,7 @@ pub(super) struct Process {
     pub(super) directory: PathBuf,
     /// The command prefix that enters the namespace and the directory.
     through: Vec<String>,
-    log: PathBuf,
-    child: Option<Child>,
+    server: peat_gateway_harness::Process,
 }
 
 impl Process {
@@ -33,7 +31,7 @@ impl Process {
         let mut through = network.enter(network.sinks());
         through.extend(["env".to_owned(), format!("--chdir={}", directory.display())]);
         let (address, log) = (network::address(network.sinks()), logs.join(format!("{name}.log")));
-        Ok(Self { address, directory, through, log, child: None })
+        Ok(Self { address, directory, through, server: peat_gateway_harness::Process::new(log) })
     }
 
     /// Runs a program to completion, and returns its stdout.
@@ -45,47 +43,28 @@ impl Process {
     }
 
     pub(super) fn spawn(&mut self, program: &[&str]) -> Result<()> {
-        let log = File::options().create(true).append(true).open(&self.log)?;
-        let child = Command::new(&self.through[0])
-            .args(&self.through[1..])
-            .args(program)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn();
-        self.child = Some(child.context("start the server")?);
-        Ok(())
+        let mut command = Command::new(&self.through[0]);
+        self.server
+            .start(command.args(&self.through[1..]).args(program))
+            .context("start the server")
     }
 
     pub(super) fn is_started(&self) -> bool {
-        self.child.is_some()
+        self.server.is_started()
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        let pid = self.child.as_ref().and_then(|child| i32::try_from(child.id()).ok());
-        if let Some(pid) = pid.and_then(Pid::from_raw) {
-            // Signaling a process that has just exited fails, which is harmless.
-            kill_process(pid, signal).ok();
-        }
+        self.server.signal(signal);
     }
 
     /// Sends a signal that ends the server, and waits for the exit.
     pub(super) fn stop(&mut self, signal: Signal) {
-        self.signal(signal);
-        if let Some(mut child) = self.child.take() {
-            child.wait().ok();
-        }
+        self.server.stop(signal);
     }
 
     /// Replaces one subdirectory with a copy of another.
     pub(super) fn copy(&self, from: &str, to: &str) -> Result<()> {
         self.run(&["rm", "-rf", to])?;
         self.run(&["cp", "--archive", "--sparse=always", from, to]).map(drop)
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.stop(Signal::KILL);
     }
 }

@@ -51,7 +51,7 @@ pub(super) async fn measure(
         .arg("org.apache.kafka.connect.cli.ConnectStandalone")
         .args([worker, source]);
     let mut servers = Servers::default();
-    servers.add(java, directory.join("connect.log"))?;
+    servers.add(java, directory.join("connect.log"));
     servers.start_all()?;
     let watcher: BaseProducer = ClientConfig::new().set("bootstrap.servers", brokers).create()?;
     let stored = |at_least: usize| {

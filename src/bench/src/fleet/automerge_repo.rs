@@ -63,7 +63,7 @@ impl Trial {
         command.arg(script).arg(port.to_string()).arg(directory.join("documents"));
         command.env("NODE_ENV", "production").env_remove("DEBUG");
         let mut servers = Servers::default();
-        servers.add(command, directory.join("server.log"))?;
+        servers.add(command, directory.join("server.log"));
         servers.start_all()?;
 
         let mut arrivals = Arrivals::by_acknowledgment();

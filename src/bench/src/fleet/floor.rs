@@ -52,7 +52,7 @@ pub(super) async fn measure(
     // With one thread, no CPU time goes to waking other threads.
     command.arg("--fleet-floor").arg(file).env("TOKIO_WORKER_THREADS", "1");
     let mut servers = Servers::default();
-    servers.add(command, directory.join("floor.log"))?;
+    servers.add(command, directory.join("floor.log"));
     servers.start_all()?;
     load::wait_for_peers(&mut servers, &devices.all).await?;
 

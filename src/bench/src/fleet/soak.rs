@@ -92,7 +92,7 @@ async fn inject_fault(deployment: &mut Deployment, day: u32) -> anyhow::Result<(
     let cluster = &mut deployment.cluster;
     let leader = cluster.leader().await?;
     if day % 2 == 1 {
-        cluster.servers.kill(leader)?;
+        cluster.servers.kill(leader);
     } else {
         let node = if day % 4 == 2 { leader } else { (leader + 1) % cluster.hosts.len() };
         cluster.servers.stop(node).await?;

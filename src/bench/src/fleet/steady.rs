@@ -58,7 +58,7 @@ pub(super) async fn measure(
     let mut kill = None;
     if with_failover {
         let killed_at = Instant::now();
-        cluster.servers.kill(last_leader)?;
+        cluster.servers.kill(last_leader);
         // Each device's first write after the leader has exited.
         let first = arrivals.ledger.written();
         let writes = first..first + shape.devices;

@@ -110,7 +110,7 @@ async fn an_unknown_outcome_closes_the_links_and_everything_arrives_afterwards()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn formation_keeps_its_port_across_restarts() {
-    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let bind = SocketAddr::from(([127, 0, 0, 1], peat_gateway_harness::ports::free()));
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let id = identity::endpoint_id(&SECRET, "gateway");
     let gateway = PeerAddress { id, sockets: vec![bind] };
@@ -139,7 +139,7 @@ async fn formation_keeps_its_port_across_restarts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn device_that_never_redials_is_dialed_after_the_gateway_closes_its_link() {
-    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let bind = SocketAddr::from(([127, 0, 0, 1], peat_gateway_harness::ports::free()));
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let id = identity::endpoint_id(&SECRET, "gateway");
     let key = FormationKey::from_secret(app().as_str(), &SECRET).unwrap();

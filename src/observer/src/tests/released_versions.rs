@@ -69,7 +69,7 @@ fn number_in(observer: &Observer, key: &str) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_that_a_device_suppresses_arrives_within_seconds() {
-    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let bind = SocketAddr::from(([127, 0, 0, 1], peat_gateway_harness::ports::free()));
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let gateway =
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };
@@ -106,7 +106,7 @@ async fn write_that_a_device_suppresses_arrives_within_seconds() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn device_that_dials_keeps_its_link_under_a_new_leader() {
-    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let bind = SocketAddr::from(([127, 0, 0, 1], peat_gateway_harness::ports::free()));
     let journal = FakeJournal::new();
     let first = Observer::start_at(bind, journal.clone(), Vec::new());
     let gateway =
@@ -167,7 +167,7 @@ async fn static_peers_with_other_handshake_dialects_are_connected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silent_inbound_peer_is_dialed_only_if_it_is_a_static_peer() {
-    let bind = SocketAddr::from(([127, 0, 0, 1], crate::ports::free()));
+    let bind = SocketAddr::from(([127, 0, 0, 1], peat_gateway_harness::ports::free()));
     let observer = Observer::start_at(bind, FakeJournal::new(), Vec::new());
     let gateway =
         PeerAddress { id: identity::endpoint_id(&SECRET, "gateway"), sockets: vec![bind] };

@@ -27,7 +27,7 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) async fn start(arguments: &[&str]) -> Self {
-        let port = crate::ports::free();
+        let port = peat_gateway_harness::ports::free();
         let mut server = Self {
             process: None,
             directory: tempfile::tempdir().unwrap(),

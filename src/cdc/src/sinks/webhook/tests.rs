@@ -225,7 +225,7 @@ async fn responses_are_classified() {
         let failure = failure(&format!("http://{}/{code}", receiver.address)).await;
         assert_eq!(failure.class, class, "{code}: {failure}");
     }
-    let closed_port = format!("http://127.0.0.1:{}/", crate::ports::free());
+    let closed_port = format!("http://127.0.0.1:{}/", peat_gateway_harness::ports::free());
     assert_eq!(failure(&closed_port).await.class, FailureClass::Down);
 }
 
