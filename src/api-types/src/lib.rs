@@ -14,7 +14,9 @@ pub mod statements;
 mod destinations;
 mod reports;
 mod resources;
+mod specs;
 
 pub use destinations::*;
 pub use reports::*;
 pub use resources::*;
+pub use specs::*;

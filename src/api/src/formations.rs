@@ -4,12 +4,12 @@ use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
 use peat_gateway_api_types::{
-    CredentialsView, DeletionPreview, FormationBody, FormationPatch, FormationView, GatewayIdentity,
+    CredentialsView, DeletionPreview, FormationBody, FormationPatch, FormationResource,
+    FormationSpec, FormationView, GatewayIdentity,
 };
-use peat_gateway_control::formations::{FormationChanges, NewFormation, SharedKey};
+use peat_gateway_control::Reply;
 use peat_gateway_control::removal::Part;
-use peat_gateway_control::{Error, Reply};
-use peat_gateway_state::record::{EnrollmentPolicy, Formation, FormationStatus};
+use peat_gateway_state::record::{Formation, FormationStatus};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -19,7 +19,7 @@ use super::paging::{Paging, cursor_after};
 use super::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use super::response::{ApiResponse, HandlerResult};
 use super::selection::{ROWS_MAX, Selection};
-use crate::convert::formations::{credentials_view, enrollment_changes, formation_view};
+use crate::convert::formations::{credentials_view, formation_view};
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
@@ -31,7 +31,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(routes!(get_gateway_identity))
 }
 
-fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationView> {
+fn respond(api: &Api, reply: Reply<Formation>) -> ApiResponse<FormationResource> {
     let revision = reply.value.revision;
     ApiResponse::of(reply, |formation| formation_view(formation, &api.service)).tagged(revision)
 }
@@ -49,7 +49,7 @@ async fn list_formations(
     Ids(org): Ids<String>,
     uri: Uri,
     request: ReadRequest<(PageQuery, ListQuery)>,
-) -> HandlerResult<Vec<FormationView>> {
+) -> HandlerResult<Vec<FormationResource>> {
     let (page, list) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
@@ -80,32 +80,11 @@ async fn list_formations(
 async fn create_formation(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    request: WriteRequest<Body<FormationBody>>,
-) -> HandlerResult<FormationView> {
-    let Body(body) = request.body;
-    let location = format!("/orgs/{org}/formations/{}", body.app_id);
-    let new = NewFormation {
-        app_id: body.app_id,
-        enrollment_policy: body.enrollment_policy.into(),
-        static_peers: body.static_peers,
-        enrollment: body.enrollment.map(|body| enrollment_changes(body).apply_to_defaults()),
-    };
-    let formations = match body.shared_port {
-        true => api.service.formations.on_shared_port(),
-        false => api.service.formations.clone(),
-    };
-    let call = &request.call;
-    let created = match (body.genesis, body.shared_key, body.device_app_id) {
-        (None, None, None) => formations.create(call, &org, new).await?,
-        (Some(genesis), None, None) => formations.import(call, &org, new, &genesis).await?,
-        (None, Some(key), device_app_id) => {
-            formations.attach(call, &org, new, &SharedKey { key, device_app_id }).await?
-        }
-        _ => {
-            let detail = "send either `genesis`, or `shared_key` with an optional `device_app_id`";
-            return Err(Error::field("invalid_shared_key", "/shared_key", detail).into());
-        }
-    };
+    request: WriteRequest<Body<FormationSpec>>,
+) -> HandlerResult<FormationResource> {
+    let Body(spec) = request.body;
+    let created = api.service.formations.create_from_spec(&request.call, &org, spec).await?;
+    let location = format!("/orgs/{org}/formations/{}", created.value.app_id);
     Ok(respond(&api, created).created(&location))
 }
 
@@ -120,7 +99,7 @@ async fn get_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
     request: ReadRequest<()>,
-) -> HandlerResult<FormationView> {
+) -> HandlerResult<FormationResource> {
     Ok(respond(&api, api.service.formations.get(&request.call, &org, &app).await?))
 }
 
@@ -135,20 +114,13 @@ async fn get_formation(
 async fn update_formation(
     State(api): State<Api>,
     Ids((org, app)): Ids<(String, String)>,
-    request: WriteRequest<Body<FormationPatch>>,
-) -> HandlerResult<FormationView> {
-    let WriteRequest { call, body: Body(body), expected_revision } = request;
-    let changes = FormationChanges {
-        enrollment_policy: body.enrollment_policy.map(EnrollmentPolicy::from),
-        status: None,
-        static_peers: body.static_peers,
-        enrollment: body.enrollment.map(enrollment_changes),
-        disconnect_devices: body.disconnect_devices,
-    };
-    let service = &api.service;
+    request: WriteRequest<Body<FormationSpec>>,
+) -> HandlerResult<FormationResource> {
+    let WriteRequest { call, body: Body(spec), expected_revision } = request;
+    let formations = &api.service.formations;
     Ok(respond(
         &api,
-        service.formations.update(&call, &org, &app, expected_revision, changes).await?,
+        formations.update_from_spec(&call, (&org, &app), expected_revision, spec).await?,
     ))
 }
 
@@ -179,7 +151,7 @@ async fn suspend_formation(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<FormationView> {
+) -> HandlerResult<FormationResource> {
     set_status(&api, &ids, request, FormationStatus::Suspended).await
 }
 
@@ -194,7 +166,7 @@ async fn resume_formation(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<FormationView> {
+) -> HandlerResult<FormationResource> {
     set_status(&api, &ids, request, FormationStatus::Active).await
 }
 
@@ -203,11 +175,10 @@ async fn set_status(
     (org, app): &(String, String),
     request: WriteRequest<Empty>,
     status: FormationStatus,
-) -> HandlerResult<FormationView> {
+) -> HandlerResult<FormationResource> {
     let WriteRequest { call, expected_revision, .. } = request;
-    let changes = FormationChanges { status: Some(status), ..FormationChanges::default() };
-    let service = &api.service;
-    Ok(respond(api, service.formations.update(&call, org, app, expected_revision, changes).await?))
+    let formations = &api.service.formations;
+    Ok(respond(api, formations.set_status(&call, (org, app), expected_revision, status).await?))
 }
 
 /// Returns the secret credentials that a device uses to join the formation's mesh.

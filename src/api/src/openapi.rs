@@ -3,7 +3,9 @@
 
 use std::sync::LazyLock;
 
-use peat_gateway_api_types::{ChangedPath, Problem, WatchHello};
+use peat_gateway_api_types::{
+    ChangedPath, FormationSpec, Problem, SinkSpec, Spec, SpecUsage, WatchHello,
+};
 use peat_gateway_identity::{certificate, oidc, saml};
 use peat_gateway_state::record::Role;
 use serde_json::{Map, Value, json};
@@ -95,10 +97,36 @@ pub(super) fn render(document: &Document) -> String {
         (path, item)
     });
     value["paths"] = Value::Object(completed.collect());
-    list_known_words(&mut value["components"]["schemas"]);
+    let schemas = &mut value["components"]["schemas"];
+    list_known_words(schemas);
+    add_spec_fields::<FormationSpec>(schemas, "Formation");
+    add_spec_fields::<SinkSpec>(schemas, "Sink");
     let mut text = serde_json::to_string_pretty(&value).expect("a JSON value is serializable");
     text.push('\n');
     text
+}
+
+/// Adds the fields that a spec has gained to the schemas of its released requests and response, whose Rust types
+/// can't gain fields. Generated clients keep their type names that way.
+fn add_spec_fields<S: Spec>(schemas: &mut Value, resource: &str) {
+    let add_missing = |to: &mut Value, name: &str, schema: Value| {
+        if to[name].is_null() {
+            to[name] = schema;
+        }
+    };
+    for (suffix, usage) in
+        [("Body", SpecUsage::Create), ("Patch", SpecUsage::Update), ("View", SpecUsage::Response)]
+    {
+        let released = &mut schemas[format!("{resource}{suffix}")]["properties"];
+        for (name, field) in S::schema_for(usage)["properties"].as_object().into_iter().flatten() {
+            add_missing(released, name, field.clone());
+        }
+    }
+    let mut referenced = Vec::new();
+    S::schemas(&mut referenced);
+    for (name, schema) in referenced {
+        add_missing(schemas, &name, json!(schema));
+    }
 }
 
 /// Lists the actions and roles that this build supports. Other values stay valid, as later builds add more.
@@ -250,4 +278,25 @@ fn headers(status: &str, is_paged: bool, is_counted: bool) -> Value {
         (name, json!({ "description": text, "schema": { "type": kind } }))
     })
     .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn field_that_only_the_spec_has_is_documented_where_it_is_allowed() {
+        let released = json!({ "properties": { "order": "as released" } });
+        let mut schemas =
+            json!({ "SinkBody": released, "SinkPatch": released, "SinkView": released });
+        add_spec_fields::<SinkSpec>(&mut schemas, "Sink");
+        let has = |name: &str, field: &str| schemas[name]["properties"][field].is_object();
+        assert!(
+            has("SinkBody", "redact") && has("SinkPatch", "redact") && has("SinkView", "redact")
+        );
+        assert!(has("SinkBody", "start") && !has("SinkPatch", "start"));
+        assert!(!has("SinkView", "credentials"));
+        assert_eq!(schemas["SinkView"]["properties"]["order"], "as released");
+        assert!(schemas["RedactedFields"].is_object());
+    }
 }

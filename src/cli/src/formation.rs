@@ -8,9 +8,10 @@ use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
 use peat_gateway_api_types::query::{AffectedDevicesQuery, ScopeQuery};
 use peat_gateway_api_types::{
-    Access, CredentialsView, EnrollmentBody, FormationBody, FormationPatch, FormationView,
-    PeerView, Policy, SecretText,
+    Access, CredentialsView, EnrollmentBody, FormationSpec, FormationView, PeerView, Policy,
+    SecretText,
 };
+use peat_gateway_client::requests::specs;
 use peat_gateway_client::{Error, requests};
 use peat_gateway_config::{Process, path_argument};
 use peat_gateway_host::saved_text::decode;
@@ -275,40 +276,38 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let genesis = genesis_file.as_deref().map(read_genesis).transpose()?;
             let shared_key =
                 shared_key_file.as_deref().map(peat_node::read_shared_key).transpose()?;
-            let body = FormationBody {
-                app_id: app.id(),
-                enrollment_policy: policy,
-                static_peers: peers,
-                enrollment: enrollment.body(),
-                genesis: genesis.map(SecretText::new),
-                shared_key: shared_key.map(|key| SecretText::new(key.as_str())),
-                device_app_id,
-                shared_port,
-            };
-            requests::create_formation(org, &body)
+            let mut spec = FormationSpec::default();
+            spec.app_id = Some(app.id());
+            spec.enrollment_policy = Some(policy);
+            spec.static_peers = Some(peers).filter(|peers| !peers.is_empty());
+            spec.enrollment = enrollment.body();
+            spec.genesis = genesis.map(SecretText::new);
+            spec.shared_key = shared_key.map(|key| SecretText::new(key.as_str()));
+            spec.device_app_id = device_app_id;
+            spec.shared_port = shared_port.then_some(true);
+            specs::create_formation(org, &spec)
         }
-        Verb::Get { app } => requests::get_formation(org, app.id()),
+        Verb::Get { app } => specs::get_formation(org, app.id()),
         Verb::Update { target, policy, peers, enrollment, confirm } => {
             let mesh_access = enrollment.mesh_access;
             let preview = requests::list_affected_devices(org, target.app.id())
                 .query(&AffectedDevicesQuery { mesh_access, ..Default::default() });
-            let patch = FormationPatch {
-                enrollment_policy: policy,
-                static_peers: peers,
-                enrollment: enrollment.body(),
-                disconnect_devices: mesh_access.is_some()
-                    && confirm.preview(&context, preview).await?,
-            };
-            requests::update_formation(org, target.app.id(), &patch).if_match(target.if_match)
+            let disconnects = mesh_access.is_some() && confirm.preview(&context, preview).await?;
+            let mut spec = FormationSpec::default();
+            spec.enrollment_policy = policy;
+            spec.static_peers = peers;
+            spec.enrollment = enrollment.body();
+            spec.disconnect_devices = disconnects.then_some(true);
+            specs::update_formation(org, target.app.id(), &spec).if_match(target.if_match)
         }
         Verb::Suspend { target, confirm } => {
             confirm
                 .preview(&context, requests::list_affected_devices(org, target.app.id()))
                 .await?;
-            requests::suspend_formation(org, target.app.id()).if_match(target.if_match)
+            specs::suspend_formation(org, target.app.id()).if_match(target.if_match)
         }
         Verb::Resume(target) => {
-            requests::resume_formation(org, target.app.id()).if_match(target.if_match)
+            specs::resume_formation(org, target.app.id()).if_match(target.if_match)
         }
     };
     let formation = context.client.send(request).await?.into_json();

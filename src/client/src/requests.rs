@@ -246,3 +246,27 @@ operations! {
     get_token(org_id, token_id): GET "/orgs/{org_id}/tokens/{token_id}" => TokenView;
     revoke_token(org_id, token_id): POST "/orgs/{org_id}/tokens/{token_id}/revoke" => TokenView;
 }
+
+/// The operations on formations and sinks, with types that also have the settings that later releases add.
+pub mod specs {
+    use super::*;
+
+    operations! {
+        list_formations(org_id): GET "/orgs/{org_id}/formations" => Vec<FormationResource>;
+        create_formation(org_id): POST "/orgs/{org_id}/formations" body FormationSpec => FormationResource;
+        get_formation(org_id, app_id): GET "/orgs/{org_id}/formations/{app_id}" => FormationResource;
+        update_formation(org_id, app_id): PATCH "/orgs/{org_id}/formations/{app_id}" body FormationSpec => FormationResource;
+        resume_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/resume" => FormationResource;
+        suspend_formation(org_id, app_id): POST "/orgs/{org_id}/formations/{app_id}/suspend" => FormationResource;
+
+        list_sinks(org_id): GET "/orgs/{org_id}/sinks" => Vec<SinkResource>;
+        create_sink(org_id): POST "/orgs/{org_id}/sinks" body SinkSpec => SinkResource;
+        test_new_sink(org_id): POST "/orgs/{org_id}/sinks/test" body SinkSpec => AttemptView;
+        get_sink(org_id, sink_id): GET "/orgs/{org_id}/sinks/{sink_id}" => SinkResource;
+        update_sink(org_id, sink_id): PATCH "/orgs/{org_id}/sinks/{sink_id}" body SinkSpec => SinkResource;
+        pause_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/pause" => SinkResource;
+        resume_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/resume" => SinkResource;
+        seek_sink(org_id, sink_id): POST "/orgs/{org_id}/sinks/{sink_id}/seek" body SeekBody => SinkResource;
+        validate_sink(org_id): POST "/orgs/{org_id}/validate/sink" body SinkValidation => SinkValidationView;
+    }
+}

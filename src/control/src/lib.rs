@@ -51,6 +51,7 @@ mod service;
 pub mod settings;
 pub mod sinks;
 pub mod snapshot;
+mod specs;
 pub mod status;
 pub mod stopping;
 #[cfg(test)]

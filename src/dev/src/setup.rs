@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use peat_gateway_client::types::{
-    Access, CertificateBody, EnrollmentBody, FileSink, Filter, FormationBody, FormationPatch,
-    NewOrganization, Policy, QuotasPatch, SinkBody, SinkPatch, SinkType, SinkView, Start, TierName,
+    Access, CertificateBody, EnrollmentBody, FileSink, FormationBody, FormationPatch,
+    NewOrganization, Policy, QuotasPatch, SinkResource, SinkSpec, SinkType, Start, TierName,
 };
 use peat_gateway_client::{Error, Request, requests};
 use serde::de::DeserializeOwned;
@@ -146,7 +146,7 @@ async fn formation(demo: &mut Demo) -> Result<(), DevError> {
 }
 
 async fn sink(demo: &mut Demo) -> Result<(), DevError> {
-    let sinks = (demo.client.list(requests::list_sinks(ORG)).await)
+    let sinks = (demo.client.list(requests::specs::list_sinks(ORG)).await)
         .and_then(|sinks| sinks.decode())
         .map_err(|source| DevError::Step { step: "list the sinks", source })?;
     let sink = match sinks.iter().find(|sink| sink.sink_type["File"]["name"] == SINK) {
@@ -157,34 +157,26 @@ async fn sink(demo: &mut Demo) -> Result<(), DevError> {
                 .await?
         }
     };
-    if sink.name.is_none() {
+    if sink.spec.name.is_none() {
         name_sink(demo, &sink.sink_id, "Files").await?;
     }
     demo.sink_id = sink.sink_id;
     server_sinks(demo, &sinks).await
 }
 
-fn create_sink(sink_type: SinkType, start: Start) -> Request<SinkView> {
-    let body = SinkBody {
-        name: None,
-        sink_type,
-        filter: Filter::default(),
-        start,
-        credentials: None,
-        order: None,
-        attempts_max: None,
-        unwrap_value: None,
-        payload: None,
-        redact: None,
-    };
-    requests::create_sink(ORG, &body)
+fn create_sink(sink_type: SinkType, start: Start) -> Request<SinkResource> {
+    let mut spec = SinkSpec::default();
+    spec.sink_type = Some(sink_type);
+    spec.start = Some(start);
+    requests::specs::create_sink(ORG, &spec)
 }
 
 /// Names a sink in a separate request, so that a rejection affects only the name. A cluster from an older run
 /// may not support names yet, or the user may have given the name to another sink.
 async fn name_sink(demo: &mut Demo, id: &str, name: &str) -> Result<(), DevError> {
-    let patch = SinkPatch { name: Some(name.into()), ..SinkPatch::default() };
-    match step(demo, "name a sink", requests::update_sink(ORG, id, &patch)).await {
+    let mut patch = SinkSpec::default();
+    patch.name = Some(name.into());
+    match step(demo, "name a sink", requests::specs::update_sink(ORG, id, &patch)).await {
         Err(DevError::Step {
             source: rejection @ Error::Problem { status: 400..500, .. }, ..
         }) => {
@@ -197,7 +189,7 @@ async fn name_sink(demo: &mut Demo, id: &str, name: &str) -> Result<(), DevError
 
 /// Creates a sink for each configured server, starting with a snapshot of all documents. Deletes such sinks
 /// from earlier runs, because their servers may be gone.
-async fn server_sinks(demo: &mut Demo, earlier: &[SinkView]) -> Result<(), DevError> {
+async fn server_sinks(demo: &mut Demo, earlier: &[SinkResource]) -> Result<(), DevError> {
     let marker = format!("\"{SERVER_SINK_NAME}\"");
     for sink in earlier.iter().filter(|sink| sink.sink_type.to_string().contains(&marker)) {
         let delete = requests::delete_sink(ORG, &sink.sink_id);

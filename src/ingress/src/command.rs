@@ -1,7 +1,7 @@
 //! The payloads of the seven commands, and the service calls that they stand for.
 
+use peat_gateway_api_types::FormationSpec;
 use peat_gateway_control::enrollment::certificates::RevocationRequest;
-use peat_gateway_control::formations::{FormationChanges, NewFormation};
 use peat_gateway_control::{Call, Error, Kind as ErrorKind, Service};
 use peat_gateway_state::ids::OrgId;
 use peat_gateway_state::record::{
@@ -127,18 +127,14 @@ pub(crate) async fn run(
     let formations = &service.formations;
     Ok(match kind {
         Kind::CreateFormation => {
-            let new = NewFormation {
-                app_id: payload.required("app_id")?,
-                enrollment_policy: payload.policy()?,
-                static_peers: Vec::new(),
-                enrollment: None,
-            };
-            Box::pin(formations.create(&call, org, new)).await?.index
+            let mut new = FormationSpec::default();
+            new.app_id = Some(payload.required("app_id")?);
+            new.enrollment_policy = Some(payload.policy()?.into());
+            Box::pin(formations.create_from_spec(&call, org, new)).await?.index
         }
         Kind::SuspendFormation => {
-            let (app, status) = (payload.required("app_id")?, Some(FormationStatus::Suspended));
-            let changes = FormationChanges { status, ..FormationChanges::default() };
-            Box::pin(formations.update(&call, org, &app, None, changes)).await?.index
+            let (app, status) = (payload.required("app_id")?, FormationStatus::Suspended);
+            Box::pin(formations.set_status(&call, (org, &app), None, status)).await?.index
         }
         Kind::DestroyFormation => {
             let app = payload.required("app_id")?;

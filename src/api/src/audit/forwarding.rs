@@ -2,8 +2,10 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::{ForwardingAnswer, ForwardingBody};
+use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_control::Reply;
 use peat_gateway_control::audit::forwarding::ForwardingStatus;
+use peat_gateway_control::sinks::sink_credentials;
 use peat_gateway_state::record::ForwardingSettings;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -11,7 +13,6 @@ use utoipa_axum::routes;
 use super::{ChainPath, for_both_chains};
 use crate::Api;
 use crate::convert::audit::forwarding_response;
-use crate::convert::sinks::{sink_credentials, stored_sink_type};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 
@@ -53,8 +54,11 @@ async fn set_audit_forwarding(
 ) -> HandlerResult<ForwardingAnswer> {
     let Body(ForwardingBody { sink_type, credentials, checkpoints_only, all_chains }) =
         request.body;
-    let settings =
-        ForwardingSettings { sink_type: stored_sink_type(sink_type), checkpoints_only, all_chains };
+    let settings = ForwardingSettings {
+        sink_type: SinkType::from(sink_type).stored(),
+        checkpoints_only,
+        all_chains,
+    };
     let (org, credentials) = (path.org_id.as_deref(), credentials.map(sink_credentials));
     let reply = api
         .service

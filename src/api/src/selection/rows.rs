@@ -1,8 +1,9 @@
 //! What each listing can search, filter and sort. `docs/reference/api.md` has the same table.
 
 use peat_gateway_api_types::{
-    ApiTokenView, BindingView, DeviceView, FormationSummary, FormationView, InboxEntry,
-    OpenSessionView, OrganizationView, PeerView, RevocationView, SinkView, SummaryView, TokenView,
+    ApiTokenView, BindingView, DeviceView, FormationResource, FormationSummary, InboxEntry,
+    OpenSessionView, OrganizationView, PeerView, RevocationView, SinkResource, SummaryView,
+    TokenView,
 };
 use peat_gateway_host::clock::unix_ms;
 use serde::Serialize;
@@ -52,23 +53,23 @@ impl Row for OrganizationView {
     }
 }
 
-impl Row for FormationView {
+impl Row for FormationResource {
     const FIELDS: &'static [Field<Self>] = &[
-        Field("app_id", &[], |row| text(&row.app_id)),
-        Field("status", STATUSES, |row| word(row.status)),
+        Field("app_id", &[], |row| text(row.app_id())),
+        Field("status", STATUSES, |row| word(row.spec.status)),
         Field("enrollment_policy", &["open", "controlled", "strict"], |row| {
-            word(row.enrollment_policy)
+            word(row.spec.enrollment_policy)
         }),
         Field("documents", &[], |row| Number(row.documents.into())),
         Field("created_at", &[], |row| Number(row.created_at)),
     ];
 
     fn id(&self) -> String {
-        self.app_id.clone()
+        self.app_id().to_owned()
     }
 
     fn texts(&self) -> Vec<&str> {
-        vec![&self.app_id]
+        vec![self.app_id()]
     }
 }
 
@@ -92,7 +93,7 @@ impl Row for FormationSummary {
 
 /// A sink with its backlog, which can be sorted by but is not part of the response.
 pub(crate) struct SinkRow {
-    pub(crate) sink: SinkView,
+    pub(crate) sink: SinkResource,
     pub(crate) lag: u64,
     pub(crate) dead_letters: u64,
 }
@@ -100,8 +101,8 @@ pub(crate) struct SinkRow {
 impl Row for SinkRow {
     const FIELDS: &'static [Field<Self>] = &[
         Field("sink_id", &[], |row| text(&row.sink.sink_id)),
-        Field("name", &[], |row| text(row.sink.name.as_deref().unwrap_or_default())),
-        Field("enabled", BOOLEANS, |row| word(row.sink.enabled)),
+        Field("name", &[], |row| text(row.sink.spec.name.as_deref().unwrap_or_default())),
+        Field("enabled", BOOLEANS, |row| word(row.sink.spec.enabled)),
         Field("created_at", &[], |row| Number(row.sink.created_at)),
         Field("lag", &[], |row| Number(row.lag)),
         Field("dead_letters", &[], |row| Number(row.dead_letters)),
@@ -112,9 +113,9 @@ impl Row for SinkRow {
     }
 
     fn texts(&self) -> Vec<&str> {
-        let SinkView { sink_type, name, sink_id, .. } = &self.sink;
+        let SinkResource { sink_type, spec, sink_id, .. } = &self.sink;
         let kind = sink_type.as_object().and_then(|kinds| kinds.keys().next());
-        vec![name.as_deref().unwrap_or(sink_id), kind.map_or("", String::as_str)]
+        vec![spec.name.as_deref().unwrap_or(sink_id), kind.map_or("", String::as_str)]
     }
 }
 

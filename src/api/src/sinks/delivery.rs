@@ -2,15 +2,15 @@
 
 use axum::extract::State;
 use peat_gateway_api_types::{
-    AttemptView, CursorView, JobView, SeekBody, SinkBody, SinkStatus, SinkValidationBody,
-    SinkValidationView, SinkView, VerifySinkBody,
+    AttemptView, CursorView, JobView, SeekBody, SinkBody, SinkResource, SinkSpec, SinkStatus,
+    SinkValidation, SinkValidationBody, SinkValidationView, SinkView, VerifySinkBody,
 };
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
 use crate::convert::delivery::{cursor_view, seek};
-use crate::convert::sinks::{new_sink, sink_view};
+use crate::convert::sinks::sink_view;
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
 use crate::response::{ApiResponse, HandlerResult};
 
@@ -108,11 +108,11 @@ async fn test_sink(
 async fn test_new_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    request: WriteRequest<Body<SinkBody>>,
+    request: WriteRequest<Body<SinkSpec>>,
 ) -> HandlerResult<AttemptView> {
-    let Body(body) = request.body;
+    let Body(spec) = request.body;
     Ok(ApiResponse::of(
-        api.service.sinks.test_new(&request.call, &org, new_sink(body)?).await?,
+        api.service.sinks.test_spec(&request.call, &org, spec).await?,
         AttemptView::from,
     ))
 }
@@ -129,11 +129,10 @@ async fn test_new_sink(
 async fn validate_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    request: WriteRequest<Body<SinkValidationBody>>,
+    request: WriteRequest<Body<SinkValidation>>,
 ) -> HandlerResult<SinkValidationView> {
-    let Body(SinkValidationBody { sink, keep_destination }) = request.body;
-    let reply =
-        api.service.sinks.validate(&request.call, &org, new_sink(sink)?, keep_destination)?;
+    let Body(SinkValidation { sink, keep_destination, .. }) = request.body;
+    let reply = api.service.sinks.validate_spec(&request.call, &org, sink, keep_destination)?;
     Ok(ApiResponse::of(reply, |settings| SinkValidationView { sink_type: settings.into() }))
 }
 
@@ -150,7 +149,7 @@ async fn seek_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     request: WriteRequest<Body<SeekBody>>,
-) -> HandlerResult<SinkView> {
+) -> HandlerResult<SinkResource> {
     let WriteRequest { call, body: Body(SeekBody { to }), expected_revision } = request;
     let seek = seek(to);
     let reply = api.service.sinks.seek(&call, (&org, &sink), expected_revision, seek).await?;

@@ -6,16 +6,18 @@ mod delivery;
 use axum::extract::State;
 use axum::http::Uri;
 use peat_gateway_api_types::query::{DryRunQuery, ListQuery, PageQuery};
-use peat_gateway_api_types::{CredentialNames, DeletionPreview, SinkBody, SinkPatch, SinkView};
+use peat_gateway_api_types::{
+    CredentialNames, DeletionPreview, SinkBody, SinkPatch, SinkResource, SinkSpec, SinkView,
+};
 use peat_gateway_control::Reply;
 use peat_gateway_control::removal::Part;
 use peat_gateway_control::scope::Scope;
-use peat_gateway_control::sinks::{SinkChanges, WrittenSink};
+use peat_gateway_control::sinks::WrittenSink;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::Api;
-use crate::convert::sinks::{new_sink, sink_changes, sink_view};
+use crate::convert::sinks::sink_view;
 use crate::deletion::{Deletion, delete};
 use crate::paging::{Paging, cursor_after};
 use crate::request::{Body, Empty, Ids, ReadRequest, WriteRequest};
@@ -33,12 +35,12 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .merge(dead_letters::routes())
 }
 
-fn respond(reply: Reply<WrittenSink>) -> ApiResponse<SinkView> {
+fn respond(reply: Reply<WrittenSink>) -> ApiResponse<SinkResource> {
     let revision = reply.value.sink.revision;
     let shows_secret = reply.value.signing_secret.is_some();
     let response = ApiResponse::of(reply, |WrittenSink { sink, signing_secret }| {
         let mut view = sink_view(sink);
-        view.signing_secret = signing_secret.map(|secret| secret.expose().to_owned());
+        view.signing_secret = signing_secret;
         view
     })
     .tagged(revision);
@@ -58,7 +60,7 @@ async fn list_sinks(
     Ids(org): Ids<String>,
     uri: Uri,
     request: ReadRequest<(PageQuery, ListQuery)>,
-) -> HandlerResult<Vec<SinkView>> {
+) -> HandlerResult<Vec<SinkResource>> {
     let (page, list) = request.parameters;
     let Paging { limit, cursor } = page.try_into()?;
     if let Some(selection) = Selection::parse(list, cursor.as_deref(), limit)? {
@@ -97,10 +99,10 @@ async fn list_sinks(
 async fn create_sink(
     State(api): State<Api>,
     Ids(org): Ids<String>,
-    request: WriteRequest<Body<SinkBody>>,
-) -> HandlerResult<SinkView> {
-    let Body(body) = request.body;
-    let reply = api.service.sinks.create(&request.call, &org, new_sink(body)?).await?;
+    request: WriteRequest<Body<SinkSpec>>,
+) -> HandlerResult<SinkResource> {
+    let Body(spec) = request.body;
+    let reply = api.service.sinks.create_from_spec(&request.call, &org, spec).await?;
     let location = format!("/orgs/{org}/sinks/{}", reply.value.sink.sink_id);
     Ok(respond(reply).created(&location))
 }
@@ -116,7 +118,7 @@ async fn get_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
     request: ReadRequest<()>,
-) -> HandlerResult<SinkView> {
+) -> HandlerResult<SinkResource> {
     let reply = api.service.sinks.get(&request.call, &org, &sink).await?;
     let revision = reply.value.revision;
     Ok(ApiResponse::of(reply, sink_view).tagged(revision))
@@ -133,12 +135,11 @@ async fn get_sink(
 async fn update_sink(
     State(api): State<Api>,
     Ids((org, sink)): Ids<(String, String)>,
-    request: WriteRequest<Body<SinkPatch>>,
-) -> HandlerResult<SinkView> {
-    let WriteRequest { call, body: Body(body), expected_revision } = request;
-    let changes = sink_changes(body)?;
-    let reply = api.service.sinks.update(&call, &org, &sink, expected_revision, changes).await?;
-    Ok(respond(reply))
+    request: WriteRequest<Body<SinkSpec>>,
+) -> HandlerResult<SinkResource> {
+    let WriteRequest { call, body: Body(spec), expected_revision } = request;
+    let sinks = &api.service.sinks;
+    Ok(respond(sinks.update_from_spec(&call, (&org, &sink), expected_revision, spec).await?))
 }
 
 /// Deletes a sink with its credentials and cursor.
@@ -168,7 +169,7 @@ async fn pause_sink(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<SinkView> {
+) -> HandlerResult<SinkResource> {
     set_enabled(&api, &ids, request, false).await
 }
 
@@ -184,7 +185,7 @@ async fn resume_sink(
     State(api): State<Api>,
     Ids(ids): Ids<(String, String)>,
     request: WriteRequest<Empty>,
-) -> HandlerResult<SinkView> {
+) -> HandlerResult<SinkResource> {
     set_enabled(&api, &ids, request, true).await
 }
 
@@ -193,10 +194,12 @@ async fn set_enabled(
     (org, sink): &(String, String),
     request: WriteRequest<Empty>,
     enabled: bool,
-) -> HandlerResult<SinkView> {
+) -> HandlerResult<SinkResource> {
     let WriteRequest { call, expected_revision, .. } = request;
-    let changes = SinkChanges { enabled: Some(enabled), ..SinkChanges::default() };
-    Ok(respond(api.service.sinks.update(&call, org, sink, expected_revision, changes).await?))
+    let mut spec = SinkSpec::default();
+    spec.enabled = Some(enabled);
+    let sinks = &api.service.sinks;
+    Ok(respond(sinks.update_from_spec(&call, (org, sink), expected_revision, spec).await?))
 }
 
 /// Returns the names of a sink's credentials, and when they were set.

@@ -71,7 +71,7 @@ impl Verb {
                     let text = "a chain is forwarded in full and in order; omit filters, --order and --attempts-max";
                     return Err(Failure::new(Exit::Usage, text));
                 }
-                let sink = destination.body(&Process)?;
+                let sink = destination.spec(None, &Process)?;
                 if sink.name.is_some() || sink.unwrap_value.is_some() {
                     return Err(invalid("--name and --unwrap-value apply only to sinks"));
                 }
@@ -81,7 +81,7 @@ impl Verb {
                     ));
                 }
                 let body = ForwardingBody {
-                    sink_type: sink.sink_type,
+                    sink_type: sink.sink_type.expect("a new sink has a destination"),
                     credentials: sink.credentials,
                     checkpoints_only,
                     all_chains,

@@ -22,7 +22,7 @@ pub(super) fn missing_permissions<'r>(
         (Spec::Organization(_), Action::Create(_)) => (None, None),
         (Spec::Organization(organization), _) => (Some(&organization.org_id), None),
         (Spec::Formation(formation), Action::Update(..) | Action::Delete(_)) => {
-            (resource.org.as_ref(), Some(&formation.app_id))
+            (resource.org.as_ref(), formation.app_id.as_ref())
         }
         _ => (resource.org.as_ref(), None),
     };
@@ -45,7 +45,7 @@ fn permissions(change: &Change<'_>) -> Vec<String> {
         ),
         Spec::Sink(sink) => (
             format!("sink:{verb}"),
-            (change.touches("sink_type") && !matches!(sink.sink_type, SinkType::Webhook(_)))
+            (change.touches("sink_type") && !matches!(sink.sink_type, Some(SinkType::Webhook(_))))
                 .then_some("sink:reach-inside"),
         ),
         Spec::HistoryRetention(_) => ("organization:change-retention".to_owned(), None),

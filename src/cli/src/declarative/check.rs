@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::query::AffectedDevicesQuery;
-use peat_gateway_api_types::{QuotasPatch, SessionView, SinkValidationBody};
+use peat_gateway_api_types::{QuotasPatch, SessionView, SinkValidation};
 use peat_gateway_client::{Client, Error, requests};
 use peat_gateway_state::record::{BINDINGS_MAX, PROVIDERS_MAX, RULES_MAX};
 use serde_json::json;
@@ -212,9 +212,10 @@ async fn validate(
     match spec {
         Spec::Sink(sink) => {
             let keep_destination = !change.touches("sink_type") && !change.sends_secrets;
-            let body = SinkValidationBody { sink: sink_body(sink, secrets), keep_destination };
-            let stored = client.call(requests::validate_sink(org_id, &body)).await?.sink_type;
-            let [written, stored] = [&sink.sink_type, &stored].map(|one| flatten(json!(one)));
+            let body = SinkValidation::new(sink_body(sink, secrets), keep_destination);
+            let stored =
+                client.call(requests::specs::validate_sink(org_id, &body)).await?.sink_type;
+            let [written, stored] = [json!(sink.sink_type), json!(stored)].map(flatten);
             // Otherwise the sink would differ from the file after every `apply`.
             let rewritten =
                 differences(&written, &stored).into_iter().filter(|_| !keep_destination);
@@ -250,9 +251,10 @@ async fn validate(
                 && change.touches("enrollment.mesh_access")
                 && !confirmed.disconnect_devices =>
         {
-            let mesh_access = formation.enrollment.mesh_access;
+            let mesh_access = formation.enrollment.and_then(|enrollment| enrollment.mesh_access);
             let query = AffectedDevicesQuery { mesh_access, ..AffectedDevicesQuery::default() };
-            let request = requests::list_affected_devices(org_id, &formation.app_id).query(&query);
+            let request =
+                requests::list_affected_devices(org_id, change.resource().name()).query(&query);
             let count = client.list(request).await?.decode()?.len();
             let why = format!(
                 "the new mesh_access disconnects devices ({count}); certify them, or confirm with \

@@ -40,7 +40,7 @@ fn contents(live: &Live, org: Option<&str>, mut into: Organization) -> Organizat
     let others = Kind::OF_ORGANIZATION.into_iter().filter(|kind| *kind != Kind::Rule);
     for stored in others.flat_map(list).chain(rules) {
         match stored.resource.spec.clone() {
-            Spec::Formation(formation) => push(&mut into.formations, formation),
+            Spec::Formation(formation) => push(&mut into.formations, *formation),
             Spec::Provider(provider) => push(&mut into.providers, *provider),
             Spec::Rule(rule) => push(&mut into.rules, *rule),
             Spec::Sink(sink) => push(&mut into.sinks, *sink),

@@ -156,7 +156,9 @@ impl Desired {
             self.add(Resource { org: org.clone(), spec }, source.clone());
         }
         let scope = |kind| (org.clone(), kind);
-        self.add_list(&file, scope(Kind::Formation), formations, Spec::Formation);
+        self.add_list(&file, scope(Kind::Formation), formations, |one| {
+            Spec::Formation(Box::new(one))
+        });
         self.add_list(&file, scope(Kind::Provider), providers, |one| Spec::Provider(Box::new(one)));
         self.add_list(&file, scope(Kind::Rule), rules, |one| Spec::Rule(Box::new(one)));
         self.add_list(&file, scope(Kind::Sink), sinks, |one| Spec::Sink(Box::new(one)));

@@ -5,9 +5,8 @@
 use std::collections::BTreeMap;
 
 use peat_gateway_api_types::{
-    BindingSubject, CertificateSettings, Credentials, EnrollmentBody, Filter, HistoryRetentionBody,
-    OidcSettings, OrderView, PayloadView, Policy, QuotasPatch, RedactedFields, RuleBody,
-    SamlSettings, SinkType, Start, Status, UsedFor,
+    BindingSubject, CertificateSettings, FormationSpec, HistoryRetentionBody, OidcSettings,
+    QuotasPatch, RuleBody, SamlSettings, SinkSpec, Spec as _, SpecUsage, UsedFor,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
@@ -18,6 +17,9 @@ use super::secret::{CredentialName, SecretRef};
 
 /// A list of resources with their lines. `None` means that the file doesn't manage this kind of resource.
 pub(super) type List<T> = Option<Vec<Spanned<T>>>;
+
+/// A sink with references to its credentials.
+pub(super) type Sink = SinkSpec<BTreeMap<CredentialName, SecretRef>>;
 
 /// The configuration of a peat-gateway cluster, or a part of it, for `peat-gateway diff` and `peat-gateway apply`.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -72,8 +74,8 @@ pub(super) struct Organization {
     pub(super) two_person_rule: Option<bool>,
     /// The organization's formations.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Vec<Formation>>)]
-    pub(super) formations: List<Formation>,
+    #[schema(value_type = Option<Vec<FormationSpec>>)]
+    pub(super) formations: List<FormationSpec>,
     /// The organization's identity providers.
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<Provider>>)]
@@ -90,29 +92,6 @@ pub(super) struct Organization {
     #[serde(default, deserialize_with = "list", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<RoleBinding>>)]
     pub(super) role_bindings: List<RoleBinding>,
-}
-
-/// A formation. The gateway generates the root of trust of a new one. An omitted field has its default.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Formation {
-    /// The formation's ID, which identifies it.
-    pub(super) app_id: String,
-    /// Determines what a device needs to enroll. Default: `Controlled`.
-    #[serde(default)]
-    pub(super) enrollment_policy: Policy,
-    /// Whether the gateway observes the mesh. Default: `active`.
-    #[serde(default = "active")]
-    pub(super) status: Status,
-    /// Mesh nodes to dial: `host:port` or `name@host:port`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) static_peers: Vec<String>,
-    /// The settings for certificates and mesh access.
-    #[serde(default)]
-    pub(super) enrollment: EnrollmentBody,
-    /// Whether the formation uses `PEAT_MESH_SHARED_PORT`. Can't be changed later.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) shared_port: bool,
 }
 
 /// An identity provider, with exactly one of `oidc`, `saml` and `certificate`. An omitted field has its default.
@@ -144,45 +123,6 @@ pub(super) struct Provider {
     pub(super) client_secret: Option<SecretRef>,
 }
 
-/// A sink. An omitted field has its default.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Sink {
-    /// The sink's name, which identifies it regardless of letter case.
-    pub(super) name: String,
-    /// Whether events are delivered. Default: true.
-    #[serde(default = "yes")]
-    pub(super) enabled: bool,
-    /// The kind of destination, with its settings. The kind can't be changed later.
-    pub(super) sink_type: SinkType,
-    /// References to the sink's credentials.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schema(value_type = Credentials)]
-    pub(super) credentials: BTreeMap<CredentialName, SecretRef>,
-    /// Selects the events that the sink receives.
-    #[serde(default)]
-    pub(super) filter: Filter,
-    /// The position at which a new sink starts. It is neither compared nor exported. Default: `now`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) start: Option<Start>,
-    /// Whether an event that the sink rejected blocks later events of the same document. Default: `strict`.
-    #[serde(default = "strict")]
-    pub(super) order: OrderView,
-    /// The number of failed attempts after which an event is dead-lettered. Default: 16, provided that other events
-    /// were delivered.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) attempts_max: Option<u32>,
-    /// Whether events contain the JSON inside peat-node's `{"value": "<JSON text>"}` wrapper. Default: true.
-    #[serde(default = "yes")]
-    pub(super) unwrap_value: bool,
-    /// How events describe their documents. Default: `patches`.
-    #[serde(default)]
-    pub(super) payload: PayloadView,
-    /// The fields to drop or hash.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) redact: Option<RedactedFields>,
-}
-
 /// A role granted to a user or a group. All fields together identify it.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -205,14 +145,6 @@ fn yes() -> bool {
     true
 }
 
-fn active() -> Status {
-    Status::Active
-}
-
-fn strict() -> OrderView {
-    OrderView::Strict
-}
-
 /// Returns all uses of a provider, in the order that the gateway stores them.
 pub(super) fn everyone() -> Vec<UsedFor> {
     vec![UsedFor::People, UsedFor::Devices]
@@ -223,6 +155,8 @@ pub(super) fn schema() -> String {
     let mut referenced = Vec::new();
     Document::schemas(&mut referenced);
     let mut definitions = json!(referenced.into_iter().collect::<BTreeMap<_, _>>());
+    definitions["Formation"] = FormationSpec::schema_for(SpecUsage::File);
+    definitions["Sink"] = Sink::schema_for(SpecUsage::File);
     // The API's `Credentials` provides the names, but a file holds references instead of values.
     let credentials = definitions["Credentials"]["properties"].as_object_mut();
     for field in credentials.into_iter().flat_map(|fields| fields.values_mut()) {

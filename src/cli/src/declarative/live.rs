@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use peat_gateway_api_types::query::OwnerQuery;
 use peat_gateway_api_types::{
-    BindingView, EnrollmentBody, FormationView, OrganizationView, ProviderKind, ProviderView,
-    RuleBody, RuleView, SinkView,
+    BindingView, FormationResource, OrganizationView, ProviderKind, ProviderView, RuleBody,
+    RuleView, SinkResource, Spec as _,
 };
 use peat_gateway_client::{Client, Request, Response, requests};
 use serde::Serialize;
@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::files::Desired;
-use super::format::{Formation, Organization, Provider, RoleBinding, Sink};
+use super::format::{Organization, Provider, RoleBinding};
 use super::permissions::partly_hidden;
 use super::resource::{Key, Kind, Resource, Scope, Spec, flatten};
 use super::secret::{CredentialName, SecretRef};
@@ -138,7 +138,7 @@ impl Live {
                 }
             }
             Kind::Formation => {
-                for view in self.pages(client, requests::list_formations(org)).await? {
+                for view in self.pages(client, requests::specs::list_formations(org)).await? {
                     self.add_formation(view);
                 }
             }
@@ -155,7 +155,7 @@ impl Live {
                 views.into_iter().for_each(|view| self.add_rule(view, files));
             }
             Kind::Sink => {
-                for view in self.pages(client, requests::list_sinks(org)).await? {
+                for view in self.pages(client, requests::specs::list_sinks(org)).await? {
                     let names = client.call(requests::get_credential_names(org, &view.sink_id));
                     self.add_sink(view, names.await?.fields)?;
                 }
@@ -225,22 +225,10 @@ impl Live {
         Ok(())
     }
 
-    fn add_formation(&mut self, view: FormationView) {
-        let formation = Formation {
-            app_id: view.app_id.clone(),
-            enrollment_policy: view.enrollment_policy,
-            status: view.status,
-            static_peers: view.static_peers,
-            enrollment: EnrollmentBody {
-                certificate_validity_ms: Some(view.enrollment.certificate_validity_ms),
-                shares_secret: Some(view.enrollment.shares_secret),
-                mesh_access: Some(view.enrollment.mesh_access),
-                adopts_certificates: view.enrollment.adopts_certificates.then_some(true),
-                unsigned_until: view.enrollment.unsigned_until,
-            },
-            shared_port: view.shared_port,
-        };
-        self.add(Some(view.org_id), Spec::Formation(formation), view.app_id, Some(view.revision));
+    fn add_formation(&mut self, mut view: FormationResource) {
+        view.spec.normalize();
+        let id = view.app_id().to_owned();
+        self.add(Some(view.org_id), Spec::Formation(Box::new(view.spec)), id, Some(view.revision));
     }
 
     fn add_provider(&mut self, view: ProviderView) -> Result<(), Failure> {
@@ -291,25 +279,20 @@ impl Live {
         self.add(Some(view.org_id), Spec::Rule(Box::new(rule)), view.rule_id, revision);
     }
 
-    fn add_sink(&mut self, view: SinkView, credentials: Vec<String>) -> Result<(), Failure> {
-        let name = view.name.unwrap_or_else(|| derived_name("sink", &view.sink_id));
+    fn add_sink(&mut self, view: SinkResource, credentials: Vec<String>) -> Result<(), Failure> {
+        let name = view.spec.name.clone().unwrap_or_else(|| derived_name("sink", &view.sink_id));
         let reference = |field: String| {
             let reference = SecretRef::exported(Some(&view.org_id), "sink", &name, &field);
             (CredentialName(field), reference)
         };
-        let sink = Sink {
-            credentials: credentials.into_iter().map(reference).collect(),
-            sink_type: convert(&name, view.sink_type)?,
-            name,
-            enabled: view.enabled,
-            filter: view.filter,
-            start: None,
-            order: view.order,
-            attempts_max: view.attempts_max,
-            unwrap_value: view.unwrap_value,
-            payload: view.payload,
-            redact: view.redact,
-        };
+        let references =
+            (!credentials.is_empty()).then(|| credentials.into_iter().map(reference).collect());
+        let mut sink = view.spec.with_credentials(references);
+        sink.sink_type = convert(&name, view.sink_type)?;
+        sink.name = Some(name);
+        // A gateway that doesn't report this setting doesn't have it.
+        sink.unwrap_value.get_or_insert(false);
+        sink.normalize();
         self.add(Some(view.org_id), Spec::Sink(Box::new(sink)), view.sink_id, Some(view.revision));
         Ok(())
     }

@@ -2,24 +2,23 @@
 //!
 //! The gateway itself validates sink destinations and provider settings, because they depend on its configuration.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use peat_gateway_api_types::{
-    Access, EnrollmentBody, EventKindView, QuotasPatch, RuleBody, RuleCondition, RuleEffect,
-    SinkType, Start, SubjectKind,
+    Access, FormationSpec, QuotasPatch, RuleBody, RuleCondition, RuleEffect, SinkType, Spec as _,
+    SpecUsage, Start, SubjectKind,
 };
 use peat_gateway_state::ids::{
     AppId, DISPLAY_NAME_BYTES_MAX, DOCUMENT_KEY_BYTES_MAX, OrgId, ScopedId,
 };
 use peat_gateway_state::record::{
-    EnrollmentSettings, EventKind, FILTER_ENTRIES_MAX, Grant, Grantee, OrganizationQuotas,
-    RULE_CONDITION_BYTES_MAX, RULE_LABEL_BYTES_MAX, Role, STATIC_PEERS_MAX,
+    FILTER_ENTRIES_MAX, Grant, Grantee, OrganizationQuotas, RULE_CONDITION_BYTES_MAX,
+    RULE_LABEL_BYTES_MAX, Role, STATIC_PEERS_MAX,
 };
 use serde_json::json;
 
-use super::format::{Formation, Organization, Provider, RoleBinding, Sink, everyone};
-use super::resource::{Resource, Spec};
+use super::format::{Organization, Provider, RoleBinding, Sink, everyone};
+use super::resource::{Resource, Spec, has_credential};
 
 /// The certificate lifetimes that the gateway accepts, in ms: 10 s to 100 years. History ages have the same minimum.
 const DURATION_MS: RangeInclusive<u64> = 10_000..=100 * 365 * 24 * 3600 * 1000;
@@ -79,24 +78,16 @@ pub(super) fn complete_quotas(quotas: &mut QuotasPatch) {
     quotas.max_journal_bytes.get_or_insert(default.max_journal_bytes);
 }
 
-fn formation(formation: &mut Formation) -> Result<(), String> {
-    let Formation { app_id, static_peers, enrollment, shared_port, .. } = formation;
-    AppId::parse(app_id).map_err(|error| error.0)?;
-    let EnrollmentBody {
-        certificate_validity_ms, shares_secret, mesh_access, unsigned_until, ..
-    } = enrollment;
-    unsigned_until.take_if(|until| *until == 0);
-    let default = EnrollmentSettings::default();
-    shares_secret.get_or_insert(default.shares_secret);
-    let validity_ms = *certificate_validity_ms.get_or_insert(default.certificate_validity_ms);
-    let access = *mesh_access.get_or_insert(if *shared_port {
-        Access::Certified
-    } else {
-        Access::Automatic
-    });
-    check_validity(Some(validity_ms).filter(|ms| *ms != 0))?;
+fn formation(formation: &mut FormationSpec) -> Result<(), String> {
+    formation.check(SpecUsage::File).map_err(|error| error.to_string())?;
+    formation.normalize();
+    AppId::parse(formation.app_id.as_deref().unwrap_or_default()).map_err(|error| error.0)?;
+    let enrollment = formation.enrollment.unwrap_or_default();
+    check_validity(enrollment.certificate_validity_ms.filter(|ms| *ms != 0))?;
+    let static_peers = formation.static_peers.as_deref().unwrap_or_default();
+    let is_certified = enrollment.mesh_access == Some(Access::Certified);
     require(
-        !*shared_port || (access == Access::Certified && static_peers.is_empty()),
+        formation.shared_port.is_none() || (is_certified && static_peers.is_empty()),
         "a formation on the shared port needs `mesh_access: certified`, and can't have static_peers",
     )?;
     require(
@@ -171,20 +162,18 @@ fn rule(rule: &mut RuleBody) -> Result<(), String> {
 }
 
 fn sink(sink: &mut Sink) -> Result<(), String> {
-    sink.name = sink.name.trim().to_owned();
-    require(!sink.name.is_empty(), "a sink needs a `name`, which identifies it")?;
-    let kinds: BTreeSet<_> = sink.filter.kinds.drain(..).map(EventKind::from).collect();
-    sink.filter.kinds = kinds.into_iter().map(EventKindView::from).collect();
-    sink.attempts_max.take_if(|attempts| *attempts == 0);
-    sink.redact.take_if(|fields| fields.drop.is_empty() && fields.hash.is_empty());
+    sink.check(SpecUsage::File).map_err(|error| error.to_string())?;
+    sink.normalize();
+    sink.credentials.take_if(|references| references.is_empty());
+    sink.name = sink.name.as_deref().map(|name| name.trim().to_owned());
+    require(sink.name.as_deref() != Some(""), "a sink needs a `name`, which identifies it")?;
+    let filter = sink.filter.clone().unwrap_or_default();
     let fits = |list: &Vec<String>| {
         list.len() <= FILTER_ENTRIES_MAX
             && list.iter().all(|entry| (1..=DOCUMENT_KEY_BYTES_MAX).contains(&entry.len()))
     };
     require(
-        [&sink.filter.app_ids, &sink.filter.collections, &sink.filter.key_prefixes]
-            .into_iter()
-            .all(fits),
+        [&filter.app_ids, &filter.collections, &filter.key_prefixes].into_iter().all(fits),
         format!(
             "a filter's list can have at most {FILTER_ENTRIES_MAX} entries of 1 to {DOCUMENT_KEY_BYTES_MAX} bytes"
         ),
@@ -194,31 +183,32 @@ fn sink(sink: &mut Sink) -> Result<(), String> {
         "the URL contains a password or token; remove it, and refer to it under `credentials`",
     )?;
     require(
-        sink.has_credential("signing_secret") || !sink.has_credential("previous_signing_secret"),
+        has_credential(sink, "signing_secret") || !has_credential(sink, "previous_signing_secret"),
         "credentials.previous_signing_secret requires credentials.signing_secret",
     )
 }
 
 /// Returns whether a new sink would deliver existing events in the moment before it is paused.
 pub(super) fn delivers_before_pause(sink: &Sink) -> bool {
-    !sink.enabled && sink.start.is_some_and(|start| start != Start::Now)
+    sink.enabled == Some(false) && sink.start.is_some_and(|start| start != Start::Now)
 }
 
 /// The gateway would move such a secret to the credentials, so the URL would never compare equal, and the plan would
 /// print it.
 fn has_secret_in_url(sink: &Sink) -> bool {
-    let (url, allows_user) = match &sink.sink_type {
+    let Some(sink_type) = &sink.sink_type else { return false };
+    let (url, allows_user) = match sink_type {
         SinkType::Webhook(webhook) => (&webhook.url, false),
         SinkType::Nats(nats) => (&nats.url, false),
         // Without a separate password, Redis reads `redis://text@host` as a password.
-        SinkType::Redis(redis) => (&redis.url, sink.has_credential("password")),
+        SinkType::Redis(redis) => (&redis.url, has_credential(sink, "password")),
         SinkType::Postgres(postgres) if postgres.url.replace(' ', "").contains("password=") => {
             return true;
         }
         SinkType::Postgres(postgres) => (&postgres.url, true),
         SinkType::File(_) | SinkType::Kafka(_) => return false,
     };
-    let is_redis = matches!(sink.sink_type, SinkType::Redis(_));
+    let is_redis = matches!(sink_type, SinkType::Redis(_));
     url.split("://").skip(1).any(|rest| {
         // A Redis password may contain an unescaped `/`.
         let authority = if is_redis { rest } else { rest.split(['/', '?']).next().unwrap_or(rest) };

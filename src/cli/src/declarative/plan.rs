@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::files::{Declared, Desired};
 use super::live::{Live, Stored};
-use super::resource::{Fields, Kind, Resource, Spec};
+use super::resource::{Fields, Kind, Resource, Spec, has_credential};
 
 /// What happens to one resource.
 #[derive(Clone, Copy, Debug)]
@@ -238,15 +238,16 @@ fn immutable(from: &Spec, to: &Spec) -> Option<&'static str> {
             Some("client_secret can't be removed")
         }
         (Spec::Sink(from), Spec::Sink(to))
-            if discriminant(&from.sink_type) != discriminant(&to.sink_type) =>
+            if from.sink_type.as_ref().map(discriminant)
+                != to.sink_type.as_ref().map(discriminant) =>
         {
             Some("a sink's type can't be changed")
         }
         (Spec::Sink(from), Spec::Sink(to))
-            if to.credentials.is_empty()
-                && !from.credentials.is_empty()
-                && !from.has_credential("signing_secret")
-                && !from.has_credential("hash_key") =>
+            if to.credentials.is_none()
+                && from.credentials.is_some()
+                && !has_credential(from, "signing_secret")
+                && !has_credential(from, "hash_key") =>
         {
             Some("a sink's last credential can't be removed")
         }

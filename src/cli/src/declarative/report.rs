@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::plan::{Action, Change, Plan};
-use super::resource::{Kind, Resource, Spec};
+use super::resource::{Kind, Resource, Spec, has_credential};
 use crate::Failure;
 use crate::output::{self, Format};
 
@@ -182,8 +182,8 @@ fn remarks(change: &Change<'_>) -> Vec<String> {
         (Action::Delete(_), Kind::Sink, _) => Some("also deletes its cursor and dead letters"),
         (Action::Create(_), Kind::Formation, _) => Some("generates a new root of trust"),
         (Action::Create(_), _, Spec::Sink(sink))
-            if matches!(sink.sink_type, SinkType::Webhook(_))
-                && !sink.has_credential("signing_secret") =>
+            if matches!(sink.sink_type, Some(SinkType::Webhook(_)))
+                && !has_credential(sink, "signing_secret") =>
         {
             Some(
                 "generates a signing secret that is never shown; set credentials.signing_secret to verify signatures",

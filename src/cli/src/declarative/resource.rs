@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use peat_gateway_api_types::{HistoryRetentionBody, ProviderKind, RuleBody, SubjectKind};
+use peat_gateway_api_types::{
+    FormationSpec, HistoryRetentionBody, ProviderKind, RuleBody, SubjectKind,
+};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::format::{Formation, Organization, Provider, RoleBinding, Sink};
+use super::format::{Organization, Provider, RoleBinding, Sink};
 use super::secret::SecretRef;
 
 /// A kind of resource. A resource refers only to kinds that precede its own.
@@ -85,7 +87,7 @@ fn describe(f: &mut fmt::Formatter<'_>, org: Option<&str>, kind: Kind, name: &st
 pub(super) enum Spec {
     /// Only the organization's own settings; the fields that other variants represent are `None`.
     Organization(Box<Organization>),
-    Formation(Formation),
+    Formation(Box<FormationSpec>),
     Provider(Box<Provider>),
     Rule(Box<RuleBody>),
     Sink(Box<Sink>),
@@ -126,10 +128,10 @@ impl Resource {
     pub(super) fn name(&self) -> String {
         match &self.spec {
             Spec::Organization(organization) => organization.org_id.clone(),
-            Spec::Formation(formation) => formation.app_id.clone(),
+            Spec::Formation(formation) => formation.app_id.clone().unwrap_or_default(),
             Spec::Provider(provider) => provider.idp_id.clone(),
             Spec::Rule(rule) => rule.label.clone(),
-            Spec::Sink(sink) => sink.name.clone(),
+            Spec::Sink(sink) => sink.name.clone().unwrap_or_default(),
             Spec::RoleBinding(RoleBinding { role, subject, app_id }) => {
                 let kind = if subject.kind == SubjectKind::Group { "group" } else { "person" };
                 let scope = app_id.as_ref().map(|app| format!(" in {app}")).unwrap_or_default();
@@ -170,7 +172,7 @@ impl Resource {
             | (Spec::Formation(_), "enrollment.adopts_certificates")
             | (Spec::Sink(_), "credentials.signing_secret" | "credentials.hash_key") => true,
             (Spec::Sink(sink), "credentials.previous_signing_secret") => {
-                !sink.has_credential("signing_secret")
+                !has_credential(sink, "signing_secret")
             }
             _ => false,
         }
@@ -182,7 +184,7 @@ impl Resource {
             Spec::Provider(provider) => {
                 provider.client_secret.iter().map(|one| ("client_secret".to_owned(), one)).collect()
             }
-            Spec::Sink(sink) => (sink.credentials.iter())
+            Spec::Sink(sink) => (sink.credentials.iter().flatten())
                 .map(|(name, one)| (format!("credentials.{}", name.0), one))
                 .collect(),
             _ => Vec::new(),
@@ -196,7 +198,9 @@ impl Resource {
             Spec::Rule(rule) => {
                 (rule.app_id.as_slice(), rule.idp_id.as_deref().map(|id| (org, id)))
             }
-            Spec::Sink(sink) => (sink.filter.app_ids.as_slice(), None),
+            Spec::Sink(sink) => {
+                (sink.filter.as_ref().map_or(&[][..], |filter| &filter.app_ids), None)
+            }
             Spec::RoleBinding(RoleBinding { subject, app_id, .. }) => {
                 (app_id.as_slice(), Some(provider_of(&subject.provider)))
             }
@@ -249,8 +253,6 @@ impl Provider {
     }
 }
 
-impl Sink {
-    pub(super) fn has_credential(&self, name: &str) -> bool {
-        self.credentials.keys().any(|field| field.0 == name)
-    }
+pub(super) fn has_credential(sink: &Sink, name: &str) -> bool {
+    sink.credentials.iter().flatten().any(|(field, _)| field.0 == name)
 }

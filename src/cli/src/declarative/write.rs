@@ -3,15 +3,18 @@
 use std::time::Duration;
 
 use peat_gateway_api_types::{
-    ActApprovalBody, ApprovalAct, BindingBody, Credentials, FormationBody, FormationPatch,
-    NewOrganization, OrganizationPatch, ProviderBody, SinkBody, SinkPatch, Status, TwoPersonRule,
+    self as api, ActApprovalBody, ApprovalAct, BindingBody, Credentials, FormationSpec,
+    NewOrganization, OrganizationPatch, ProviderBody, SinkSpec, Spec as _, SpecUsage, Status,
+    TwoPersonRule,
 };
-use peat_gateway_client::{Client, Error, Request, requests};
-use serde_json::{Value, json};
+use peat_gateway_client::requests::{self, specs};
+use peat_gateway_client::{Client, Error, Request};
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
 use super::Confirmations;
-use super::format::{Formation, Organization, Provider, Sink};
+use super::format::{Organization, Provider, Sink};
 use super::live::Stored;
 use super::plan::{Action, Change};
 use super::resource::{Resource, Spec};
@@ -37,7 +40,8 @@ impl Secrets {
         let directory = declared.source.directory();
         match &declared.resource.spec {
             Spec::Sink(sink) => {
-                secrets.credentials = Some(read_credentials(&sink.credentials, directory)?);
+                let references = sink.credentials.clone().unwrap_or_default();
+                secrets.credentials = Some(read_credentials(&references, directory)?);
             }
             Spec::Provider(provider) => {
                 let secret = provider.client_secret.as_ref().map(|one| one.read(directory));
@@ -188,6 +192,14 @@ impl Writer<'_> {
         self.change.touches(field).then(|| value.clone())
     }
 
+    /// Returns an update with the fields of a spec that change.
+    fn changes<S: api::Spec + DeserializeOwned>(&self, spec: &S) -> S {
+        let mut fields = S::resets().fields_for(SpecUsage::Update);
+        fields.extend(spec.fields_for(SpecUsage::Update));
+        fields.retain(|name, _| self.change.touches(name));
+        spec_of(fields)
+    }
+
     async fn organization(&self, organization: &Organization) -> Result<(), Error> {
         let Organization { org_id, display_name, quotas, .. } = organization;
         if self.change.stored().is_none() {
@@ -207,40 +219,25 @@ impl Writer<'_> {
 
     async fn formation(
         &self,
-        formation: &Formation,
+        formation: &FormationSpec,
         confirmed: Confirmations,
     ) -> Result<(), Error> {
-        let Formation { app_id, enrollment_policy, status, static_peers, enrollment, shared_port } =
-            formation;
-        let is_new = self.change.stored().is_none();
+        let (app_id, is_new) = (self.change.resource().name(), self.change.stored().is_none());
         if is_new {
-            let body = FormationBody {
-                app_id: app_id.clone(),
-                enrollment_policy: *enrollment_policy,
-                static_peers: static_peers.clone(),
-                enrollment: Some(*enrollment),
-                shared_port: *shared_port,
-                ..FormationBody::default()
-            };
-            self.send(requests::create_formation(self.org, &body)).await?;
+            let body = spec_of(formation.fields_for(SpecUsage::Create));
+            self.send(specs::create_formation(self.org, &body)).await?;
         } else if self.change.fields.iter().any(|one| one.field != "status") {
-            let patch = FormationPatch {
-                enrollment_policy: self.changed("enrollment_policy", enrollment_policy),
-                static_peers: self.changed("static_peers", static_peers),
-                enrollment: self.changed("enrollment", enrollment).map(|mut body| {
-                    // A PATCH would keep the omitted time.
-                    if self.change.touches("enrollment.unsigned_until") {
-                        body.unsigned_until.get_or_insert(0);
-                    }
-                    body
-                }),
-                disconnect_devices: confirmed.disconnect_devices,
-            };
-            self.send(requests::update_formation(self.org, app_id, &patch)).await?;
+            let mut patch = self.changes(formation);
+            patch.disconnect_devices = confirmed.disconnect_devices.then_some(true);
+            // A PATCH would keep the omitted time.
+            if self.change.touches("enrollment.unsigned_until") {
+                patch.enrollment.get_or_insert_default().unsigned_until.get_or_insert(0);
+            }
+            self.send(specs::update_formation(self.org, &app_id, &patch)).await?;
         }
-        let request = match self.changed("status", status) {
-            Some(Status::Suspended) => requests::suspend_formation(self.org, app_id),
-            Some(Status::Active) if !is_new => requests::resume_formation(self.org, app_id),
+        let request = match self.changed("status", &formation.status).flatten() {
+            Some(Status::Suspended) => specs::suspend_formation(self.org, app_id),
+            Some(Status::Active) if !is_new => specs::resume_formation(self.org, app_id),
             _ => return Ok(()),
         };
         self.client.send(request).await.map(drop)
@@ -260,45 +257,31 @@ impl Writer<'_> {
 
     async fn sink(&self, sink: &Sink, secrets: &Secrets) -> Result<(), Error> {
         let Some(stored) = self.change.stored() else {
-            let request = requests::create_sink(self.org, &sink_body(sink, secrets));
+            let request = specs::create_sink(self.org, &sink_body(sink, secrets));
             let id = self.client.call(request).await?.sink_id;
-            return if sink.enabled {
+            return if sink.enabled == Some(true) {
                 Ok(())
             } else {
                 self.send(requests::pause_sink(self.org, id)).await
             };
         };
-        let patch = SinkPatch {
-            // This also stores a derived name.
-            name: Some(sink.name.clone()),
-            enabled: self.changed("enabled", &sink.enabled),
-            sink_type: self.changed("sink_type", &sink.sink_type),
-            filter: self.changed("filter", &sink.filter),
-            credentials: secrets.credentials.clone(),
-            order: self.changed("order", &sink.order),
-            attempts_max: self.changed("attempts_max", &sink.attempts_max.unwrap_or(0)),
-            unwrap_value: self.changed("unwrap_value", &sink.unwrap_value),
-            payload: self.changed("payload", &sink.payload),
-            redact: self.changed("redact", &sink.redact).map(Option::unwrap_or_default),
-        };
-        self.send(requests::update_sink(self.org, &stored.id, &patch)).await
+        let mut patch: SinkSpec = self.changes(&sink.clone().with_credentials(None));
+        // This also stores a derived name.
+        patch.name = sink.name.clone();
+        patch.credentials = secrets.credentials.clone();
+        self.send(specs::update_sink(self.org, &stored.id, &patch)).await
     }
 }
 
+fn spec_of<S: DeserializeOwned>(fields: Map<String, Value>) -> S {
+    serde_json::from_value(fields.into()).expect("every field of a spec is optional")
+}
+
 /// Returns the request that creates a sink.
-pub(super) fn sink_body(sink: &Sink, secrets: &Secrets) -> SinkBody {
-    SinkBody {
-        name: Some(sink.name.clone()),
-        sink_type: sink.sink_type.clone(),
-        filter: sink.filter.clone(),
-        start: sink.start.unwrap_or_default(),
-        credentials: secrets.credentials.clone(),
-        order: Some(sink.order),
-        attempts_max: sink.attempts_max,
-        unwrap_value: Some(sink.unwrap_value),
-        payload: Some(sink.payload),
-        redact: sink.redact.clone(),
-    }
+pub(super) fn sink_body(sink: &Sink, secrets: &Secrets) -> SinkSpec {
+    spec_of(
+        sink.clone().with_credentials(secrets.credentials.clone()).fields_for(SpecUsage::Create),
+    )
 }
 
 /// Returns the request that creates a provider or, given the stored one, updates it.

@@ -1,7 +1,7 @@
 //! `sink cursor`, `status`, `attempts` and `test`: delivery status and diagnostics.
 
 use peat_gateway_api_types::invisible_chars::replace_invisible;
-use peat_gateway_api_types::{AttemptView, CursorView, RepairView, SinkBody, SinkStatus, SinkView};
+use peat_gateway_api_types::{AttemptView, CursorView, RepairView, SinkSpec, SinkStatus, SinkView};
 use peat_gateway_client::requests;
 use serde_json::Value;
 
@@ -106,8 +106,8 @@ pub(super) async fn test(context: &Context, org: &str, sink: &str) -> Result<(),
 }
 
 /// Sends a test event to a sink that isn't saved yet. Fails if the event isn't delivered.
-pub(super) async fn test_new(context: &Context, org: &str, sink: &SinkBody) -> Result<(), Failure> {
-    check_delivered(&context.client.call(requests::test_new_sink(org, sink)).await?)
+pub(super) async fn test_new(context: &Context, org: &str, sink: &SinkSpec) -> Result<(), Failure> {
+    check_delivered(&context.client.call(requests::specs::test_new_sink(org, sink)).await?)
 }
 
 fn check_delivered(attempt: &AttemptView) -> Result<(), Failure> {

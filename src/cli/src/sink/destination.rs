@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use peat_gateway_api_types::{
-    Credentials, Filter, OrderView, PayloadView, RedactedFields, SinkBody, SinkPatch, SinkType,
-    SinkView, Start,
+    Credentials, Filter, OrderView, PayloadView, RedactedFields, SinkSpec, SinkType, SinkView,
 };
 use peat_gateway_config::{Environment, path_argument};
 use peat_gateway_host::saved_text::trim;
@@ -84,45 +83,31 @@ pub(crate) struct Destination {
 }
 
 impl Destination {
-    /// Returns the request to create a sink that starts with the next new event.
-    pub(crate) fn body(self, environment: &dyn Environment) -> Result<SinkBody, Failure> {
-        Ok(SinkBody {
-            credentials: self.credentials(environment)?,
-            filter: self.filter()?.unwrap_or_default(),
-            redact: self.redact(&Value::Null)?,
-            payload: self.payload,
-            sink_type: self.settings.sink_type(None)?,
-            name: self.name,
-            start: Start::Now,
-            order: self.order,
-            attempts_max: self.attempts_max,
-            unwrap_value: self.unwrap_value,
-        })
-    }
-
-    /// Returns the request to update a sink. `stored` is the sink, which supplies omitted settings.
-    pub(super) fn patch(
+    /// Returns the request to create a sink or, given the `stored` one, to update it. The stored sink supplies the
+    /// omitted parts of a setting that the API replaces as a whole.
+    pub(crate) fn spec(
         self,
-        stored: &Value,
+        stored: Option<&Value>,
         environment: &dyn Environment,
-    ) -> Result<SinkPatch, Failure> {
-        Ok(SinkPatch {
-            credentials: self.credentials(environment)?,
-            filter: self.filter()?,
-            redact: self.redact(field!(SinkView: redact).json(stored))?,
-            payload: self.payload,
-            sink_type: if self.settings.is_empty() {
-                None
-            } else {
+    ) -> Result<SinkSpec, Failure> {
+        let mut spec = SinkSpec::default();
+        spec.credentials = self.credentials(environment)?;
+        spec.filter = self.filter()?;
+        spec.redact = self.redact(field!(SinkView: redact).json(stored.unwrap_or(&Value::Null)))?;
+        spec.sink_type = match stored {
+            None => Some(self.settings.sink_type(None)?),
+            Some(_) if self.settings.is_empty() => None,
+            Some(stored) => {
                 let stored = stored_setting::<SinkType>(field!(SinkView: sink_type).json(stored))?;
                 Some(self.settings.sink_type(stored)?)
-            },
-            name: self.name,
-            enabled: None,
-            order: self.order,
-            attempts_max: self.attempts_max,
-            unwrap_value: self.unwrap_value,
-        })
+            }
+        };
+        spec.name = self.name;
+        spec.order = self.order;
+        spec.attempts_max = self.attempts_max;
+        spec.unwrap_value = self.unwrap_value;
+        spec.payload = self.payload;
+        Ok(spec)
     }
 
     /// Returns whether an option can cause events to be skipped or reordered.

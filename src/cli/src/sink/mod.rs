@@ -9,8 +9,8 @@ mod verify;
 
 use clap::builder::TypedValueParser;
 use clap::{Args, Subcommand};
-use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkBody, SinkView, Start};
-use peat_gateway_client::requests;
+use peat_gateway_api_types::{CredentialNames, SeekBody, SeekPosition, SinkView, Start};
+use peat_gateway_client::requests::{self, specs};
 use peat_gateway_config::Process;
 use serde_json::Value;
 
@@ -248,7 +248,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .or_else(|| position.sequence.map(SeekPosition::Sequence))
                 .or_else(|| position.time.map(SeekPosition::TimeMs))
                 .expect("clap requires one position");
-            requests::seek_sink(org, target.sink, &SeekBody { to }).if_match(target.if_match)
+            specs::seek_sink(org, target.sink, &SeekBody { to }).if_match(target.if_match)
         }
         Verb::Delete { target, dry_run } => {
             let request = requests::delete_sink(org, target.sink).if_match(target.if_match);
@@ -260,20 +260,21 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 (_, true) => Start::Earliest,
                 _ => Start::Now,
             };
-            let body = SinkBody { start, ..destination.body(&Process)? };
+            let mut spec = destination.spec(None, &Process)?;
+            spec.start = Some(start);
             if test {
-                delivery::test_new(&context, org, &body).await?;
+                delivery::test_new(&context, org, &spec).await?;
             }
-            requests::create_sink(org, &body)
+            specs::create_sink(org, &spec)
         }
-        Verb::Get { sink } => requests::get_sink(org, sink),
+        Verb::Get { sink } => specs::get_sink(org, sink),
         Verb::Update { target, destination } => {
             let stored = context.client.send(requests::get_sink(org, &target.sink)).await?;
-            let patch = destination.patch(stored.json(), &Process)?;
-            requests::update_sink(org, target.sink, &patch).if_match(target.if_match)
+            let patch = destination.spec(Some(stored.json()), &Process)?;
+            specs::update_sink(org, target.sink, &patch).if_match(target.if_match)
         }
-        Verb::Pause(target) => requests::pause_sink(org, target.sink).if_match(target.if_match),
-        Verb::Resume(target) => requests::resume_sink(org, target.sink).if_match(target.if_match),
+        Verb::Pause(target) => specs::pause_sink(org, target.sink).if_match(target.if_match),
+        Verb::Resume(target) => specs::resume_sink(org, target.sink).if_match(target.if_match),
     };
     let mut sink = context.client.send(request).await?.into_json();
     let mut columns = [COLUMNS, DETAIL_COLUMNS].concat();

@@ -88,3 +88,12 @@ fn every_operation_of_the_openapi_document_has_a_function_with_its_types() {
     let differences: Vec<_> = documented.symmetric_difference(&declared).collect();
     assert!(differences.is_empty(), "{differences:#?}");
 }
+
+#[test]
+fn operation_with_specs_has_the_route_of_its_namesake() {
+    let route = |one: &Operation| (one.name, one.ids, one.method, one.path);
+    let routes: Vec<_> = requests::ALL.iter().map(route).collect();
+    for operation in requests::specs::ALL {
+        assert!(routes.contains(&route(operation)), "{}", operation.name);
+    }
+}

@@ -1,4 +1,4 @@
-//! The names that earlier releases exported. Nothing in the workspace should use them.
+//! The names that earlier releases exported. Only tests use them.
 //!
 //! Every use case used to be a method of [`Service`]. Each of those methods now delegates to its resource.
 
@@ -24,18 +24,18 @@ mod access;
 mod audit;
 mod cluster;
 mod enrollment;
+pub(crate) mod formations;
 pub(crate) mod names;
 mod organizations;
 mod providers;
+mod sinks;
 
 use peat_gateway_api_types as api_types;
-use peat_gateway_state::record::EnrollmentSettings;
 use tokio_util::sync::CancellationToken;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::Service;
-use crate::formations::EnrollmentChanges;
 use crate::limits::Capacity;
 use crate::sinks::status::SinkStatus;
 
@@ -80,12 +80,5 @@ impl PartialSchema for SinkStatus {
 impl ToSchema for SinkStatus {
     fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
         api_types::SinkStatus::schemas(schemas);
-    }
-}
-
-#[doc(hidden)]
-impl EnrollmentChanges {
-    pub fn over_default(self) -> EnrollmentSettings {
-        self.apply_to_defaults()
     }
 }

@@ -2,16 +2,16 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use peat_gateway_api_types::{ImportedFormation, SecretText};
+use peat_gateway_api_types::{FormationSpec, ImportedFormation, SecretText};
 use peat_gateway_keys::KeyError;
 use peat_gateway_keys::envelope::MAGIC;
 use peat_gateway_mesh::genesis::Genesis;
 use peat_gateway_state::Command;
 use peat_gateway_state::ids::{AppId, OrgId};
-use peat_gateway_state::record::EnrollmentSettings;
 use zeroize::Zeroizing;
 
-use super::{Formations, NewFormation};
+use super::Formations;
+use super::create::check_new;
 use crate::{Call, Error, seal_domain};
 
 /// The lifetime of all certificates that the single-node gateway issued, in ms.
@@ -25,20 +25,16 @@ impl Formations {
         org: &OrgId,
         given: ImportedFormation,
     ) -> Result<Command, Error> {
-        let formations = Self { creates_on_shared_port: given.shared_port, ..self.clone() };
-        let mut new = NewFormation {
-            app_id: given.app_id,
-            enrollment_policy: given.enrollment_policy.into(),
-            static_peers: Vec::new(),
-            enrollment: Some(EnrollmentSettings {
-                certificate_validity_ms: VALIDITY_MS,
-                shares_secret: given.shares_secret,
-                adopts_certificates: Some(true),
-                ..EnrollmentSettings::default()
-            }),
-        };
-        let app = new.check()?;
-        formations.prepare_for_port(&mut new)?;
+        let mut new = FormationSpec::default();
+        new.app_id = Some(given.app_id);
+        new.enrollment_policy = Some(given.enrollment_policy);
+        new.shared_port = Some(given.shared_port);
+        let enrollment = new.enrollment.get_or_insert_default();
+        enrollment.certificate_validity_ms = Some(VALIDITY_MS);
+        enrollment.shares_secret = Some(given.shares_secret);
+        enrollment.adopts_certificates = Some(true);
+        let app = check_new(&new)?;
+        self.prepare_for_port(&mut new)?;
         let genesis = self.open_genesis(&app, &given.genesis).await?;
         // The old envelope isn't bound to its record, so this is what detects a swapped genesis.
         if genesis.mesh_id() != given.mesh_id {
@@ -46,7 +42,7 @@ impl Formations {
             return Err(invalid(why));
         }
         let seal_domain = seal_domain(&self.store.read_linearizable(0).await?)?;
-        formations.creation(call, (org, &app), &new, &genesis, seal_domain).await
+        self.creation(call, (org, &app), &new, &genesis, seal_domain).await
     }
 
     /// Decodes a genesis that must be named after its formation.

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use peat_gateway_api_types::{Access, FormationSpec};
 use peat_gateway_host::clock::unix_ms;
 use peat_gateway_keys::{Binding, SecretKind};
 use peat_gateway_mesh::identity::SecretKey;
@@ -11,7 +12,7 @@ use peat_gateway_state::record::{Formation, MeshAccess, SealedSecret};
 use peat_gateway_state::{Reader, keys, query};
 use zeroize::Zeroizing;
 
-use super::{Formations, NewFormation, hosts};
+use super::{Formations, hosts};
 use crate::mesh_address::MeshAddresses;
 use crate::{Error, seal_domain};
 
@@ -26,13 +27,6 @@ impl Formations {
     /// Configures this node's shared port at startup; see [`MeshAddresses::shared`]. Later calls have no effect.
     pub fn set_shared_port(&self, port: u16, advertise: &[String]) {
         self.shared_port.get_or_init(|| self.mesh_addresses.shared(port, advertise));
-    }
-
-    /// Returns a handle whose `create`, `attach` and `import` put the new formation on the shared port. They
-    /// then also fail with `shared_port_unsupported` and `version_not_enabled`.
-    #[must_use]
-    pub fn on_shared_port(&self) -> Self {
-        Self { creates_on_shared_port: true, ..self.clone() }
     }
 
     /// Returns the shared port's listen address and advertised addresses, if this node has a shared port.
@@ -108,8 +102,8 @@ impl Formations {
 
     /// Validates a new formation for the shared port, and applies the port's default mesh access. Does nothing
     /// for a dedicated port.
-    pub(super) fn prepare_for_port(&self, new: &mut NewFormation) -> Result<(), Error> {
-        if !self.creates_on_shared_port {
+    pub(super) fn prepare_for_port(&self, new: &mut FormationSpec) -> Result<(), Error> {
+        if new.shared_port != Some(true) {
             return Ok(());
         }
         if self.shared_port().is_none() {
@@ -118,17 +112,18 @@ impl Formations {
             return Err(Error::field(UNSUPPORTED, "/shared_port", detail));
         }
         let settings = new.enrollment.get_or_insert_default();
-        let access = *settings.mesh_access.get_or_insert(MeshAccess::Certified);
-        check_settings(Some(access), &new.static_peers)
+        let access = *settings.mesh_access.get_or_insert(Access::Certified);
+        check_settings(Some(access.into()), new.static_peers.as_deref().unwrap_or_default())
     }
 
     /// Generates and encrypts a key for the shared port, or returns `None` for a dedicated port. Every request
     /// carries one and `apply` keeps the first, so concurrent requests need no coordination.
     pub(super) async fn new_port_key(
         &self,
+        new: &FormationSpec,
         seal_domain: [u8; 16],
     ) -> Result<Option<SealedSecret>, Error> {
-        if !self.creates_on_shared_port {
+        if new.shared_port != Some(true) {
             return Ok(None);
         }
         let mut seed = Zeroizing::new([0; KEY_BYTES]);

@@ -1,13 +1,12 @@
 //! Sinks that are imported from the store of the single-node gateway.
 
-use peat_gateway_api_types::ImportedSink;
-use peat_gateway_cdc::sinks::SinkType;
+use peat_gateway_api_types::{ImportedSink, SinkSpec, SpecUsage};
 use peat_gateway_state::Command;
 use peat_gateway_state::ids::{OrgId, SinkId};
 use peat_gateway_state::outcome::code;
-use peat_gateway_state::record::{SinkFilter, SinkStart};
 
-use super::{NewSink, Sinks};
+use super::Sinks;
+use super::request::SinkRequest;
 use crate::{Call, Error};
 
 impl Sinks {
@@ -20,18 +19,9 @@ impl Sinks {
     ) -> Result<Command, Error> {
         let sink_id = SinkId::parse(&given.sink_id)
             .map_err(|invalid| Error::field(code::INVALID_IMPORT, "/sink_id", invalid.0))?;
-        let new = NewSink {
-            sink_type: SinkType::from(given.sink_type).stored(),
-            filter: SinkFilter::default(),
-            start: SinkStart::Now,
-            credentials: None,
-            order: None,
-            attempts_max: None,
-            name: None,
-            unwrap_value: None,
-            payload: None,
-            redaction: None,
-        };
+        let mut spec = SinkSpec::default();
+        spec.sink_type = Some(given.sink_type);
+        let new = SinkRequest::parse(spec, SpecUsage::Create)?;
         Ok(self.creation(call, org, &sink_id, new).await?.0)
     }
 }

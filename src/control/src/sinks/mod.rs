@@ -6,6 +6,7 @@ mod filter;
 mod imported;
 pub(super) mod ownership;
 pub(super) mod payload;
+pub(crate) mod request;
 pub mod status;
 mod test_delivery;
 mod update;
@@ -14,14 +15,13 @@ mod validation;
 use std::sync::Arc;
 
 use peat_gateway_api_types::invisible_chars::has_invisible;
-use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
+use peat_gateway_api_types::{SinkSpec, SpecUsage};
+use peat_gateway_cdc::sinks::credentials::SecretText;
 use peat_gateway_cdc::sinks::{NodeSettings, SinkType};
 use peat_gateway_keys::Keyring;
 use peat_gateway_state::command::{CreateSink, DeleteSink, PEAT_NODE_FROM, SeekSink, SeekTarget};
 use peat_gateway_state::ids::{NAME_BYTES_MAX, OrgId, SinkId};
-use peat_gateway_state::record::{
-    DeliveryOrder, Payload, Redaction, Sink, SinkFilter, SinkKind, SinkStart,
-};
+use peat_gateway_state::record::{Payload, Redaction, Sink};
 use peat_gateway_state::{Command, Outcome, query};
 
 use crate::access::{Operation, Resource, authorize};
@@ -30,60 +30,11 @@ use crate::store::Store;
 use crate::{Call, Error, Page, Reply, Snapshot, org_id, unexpected};
 use encryption::{check_basic_auth, checked_type, complete_with_hash_key};
 use payload::PayloadSettings;
+use request::SinkRequest;
+pub use request::sink_credentials;
 
 #[doc(hidden)]
 pub use crate::compat::names::sinks::*;
-
-/// The request to create a sink.
-#[derive(Clone, Debug)]
-pub struct NewSink {
-    /// The kind of destination, with its settings.
-    pub sink_type: SinkKind,
-    /// Selects the events that the sink receives.
-    pub filter: SinkFilter,
-    /// The position at which delivery starts.
-    pub start: SinkStart,
-    /// The secrets that the sink uses to authenticate and sign.
-    pub credentials: Option<SinkCredentials>,
-    /// Whether a rejected event blocks later events for the same document. `None` means strict ordering.
-    pub order: Option<DeliveryOrder>,
-    /// Number of failed attempts after which an event is dead-lettered.
-    pub attempts_max: Option<u32>,
-    /// The sink's display name.
-    pub name: Option<String>,
-    /// Whether events contain the JSON inside peat-node's wrapper. `None` means yes, if the cluster version
-    /// supports it.
-    pub unwrap_value: Option<bool>,
-    /// How events describe their documents. `None` means patches.
-    pub payload: Option<Payload>,
-    /// The fields to drop or hash.
-    pub redaction: Option<Redaction>,
-}
-
-/// Changes to a sink. A field that is `None` keeps its value.
-#[derive(Clone, Debug, Default)]
-pub struct SinkChanges {
-    /// Starts or stops delivery.
-    pub enabled: Option<bool>,
-    /// A new destination of the same kind.
-    pub sink_type: Option<SinkKind>,
-    /// The filter for subsequent events.
-    pub filter: Option<SinkFilter>,
-    /// Replaces all credentials, except that an omitted signing secret or hash key is kept.
-    pub credentials: Option<SinkCredentials>,
-    /// Whether a rejected event blocks later events for the same document.
-    pub order: Option<DeliveryOrder>,
-    /// Number of failed attempts after which an event is dead-lettered. 0 removes the limit.
-    pub attempts_max: Option<u32>,
-    /// A new name. An empty string removes the name.
-    pub name: Option<String>,
-    /// Whether events contain the JSON inside peat-node's wrapper.
-    pub unwrap_value: Option<bool>,
-    /// How subsequent events describe their documents.
-    pub payload: Option<Payload>,
-    /// Replaces the redacted fields. Empty lists end redaction.
-    pub redaction: Option<Redaction>,
-}
 
 /// The position from which a sink resumes after a seek.
 #[derive(Clone, Copy, Debug)]
@@ -126,13 +77,22 @@ impl Sinks {
     /// response. A retry with the same idempotency key returns it again.
     ///
     /// # Errors
-    /// `invalid_sink_type`, `invalid_filter`, `invalid_payload`, `invalid_redaction`, `invalid_credentials`,
-    /// `organization_not_found`, `quota_exceeded`, `key_provider_unavailable`.
-    pub async fn create(
+    /// `invalid_body`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`, `invalid_redaction`,
+    /// `invalid_credentials`, `organization_not_found`, `quota_exceeded`, `key_provider_unavailable`.
+    pub async fn create_from_spec(
         &self,
         call: &Call,
         org: &str,
-        new: NewSink,
+        spec: SinkSpec,
+    ) -> Result<Reply<WrittenSink>, Error> {
+        self.create_parsed(call, org, SinkRequest::parse(spec, SpecUsage::Create)?).await
+    }
+
+    pub(crate) async fn create_parsed(
+        &self,
+        call: &Call,
+        org: &str,
+        new: SinkRequest,
     ) -> Result<Reply<WrittenSink>, Error> {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let sink_id = SinkId::from_trusted(ulid::Ulid::generate().to_string());
@@ -152,30 +112,31 @@ impl Sinks {
         call: &Call,
         org_id: &OrgId,
         sink_id: &SinkId,
-        mut new: NewSink,
+        mut new: SinkRequest,
     ) -> Result<(Command, Option<SecretText>), Error> {
         let (settings, generated) = self.prepare(call, org_id, &mut new).await?;
         let sealed = match &new.credentials {
             Some(credentials) => Some(self.encrypt(call, org_id, sink_id, 1, credentials).await?),
             None => None,
         };
+        let spec = new.spec;
         let command = Command::CreateSink(CreateSink {
             org_id: org_id.clone(),
             sink_id: sink_id.clone(),
             sink_type: settings.stored(),
-            filter: new.filter,
-            start: new.start,
+            filter: new.filter.unwrap_or_default(),
+            start: spec.start.unwrap_or_default().into(),
             credentials: sealed,
-            order: new.order,
-            attempts_max: new.attempts_max,
-            name: checked_name(new.name)?.filter(|name| !name.is_empty()),
+            order: spec.order.map(Into::into),
+            attempts_max: spec.attempts_max,
+            name: checked_name(spec.name)?.filter(|name| !name.is_empty()),
             unwrap_value: match self.store.cluster_version() >= PEAT_NODE_FROM {
-                true => new.unwrap_value.or(Some(true)),
-                false => new.unwrap_value.filter(|unwraps| *unwraps),
+                true => spec.unwrap_value.or(Some(true)),
+                false => spec.unwrap_value.filter(|unwraps| *unwraps),
             },
             // The defaults are omitted, so that stating them doesn't require a newer cluster version.
-            payload: new.payload.filter(|payload| *payload != Payload::Patches),
-            redaction: new.redaction.filter(|fields| !fields.is_empty()),
+            payload: spec.payload.map(Payload::from).filter(|payload| *payload != Payload::Patches),
+            redaction: spec.redact.map(Redaction::from).filter(|fields| !fields.is_empty()),
         });
         Ok((command, generated))
     }
@@ -186,15 +147,14 @@ impl Sinks {
         &self,
         call: &Call,
         org: &OrgId,
-        new: &mut NewSink,
+        new: &mut SinkRequest,
     ) -> Result<(SinkType, Option<SecretText>), Error> {
-        let node = &self.sink_settings;
-        let settings =
-            checked_type(node, call, org.as_str(), &new.sink_type, &mut new.credentials)?;
+        let (node, given) = (&self.sink_settings, new.take_destination());
+        let settings = checked_type(node, call, org.as_str(), &given, &mut new.credentials)?;
         ownership::require_own((&self.store, node), call, Some(org), &settings).await?;
-        self.check_filter(call, org, None, &new.filter).await?;
+        self.check_filter(call, org, None, new.filter.get_or_insert_default()).await?;
         check_basic_auth(self.store.cluster_version(), &settings, new.credentials.as_ref())?;
-        let payload = PayloadSettings::of_new(new);
+        let payload = PayloadSettings::of_new(&new.spec);
         payload.check(&settings)?;
         let hashes = payload.hashes();
         let (credentials, generated) =

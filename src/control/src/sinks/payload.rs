@@ -1,11 +1,11 @@
 //! Validates the settings that determine what a sink's events contain.
 
+use peat_gateway_api_types::SinkSpec;
 use peat_gateway_cdc::redaction;
 use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_state::command::UpdateSink;
 use peat_gateway_state::record::{DeliveryOrder, Payload, Redaction, Sink};
 
-use super::NewSink;
 use super::encryption::invalid_field;
 use crate::Error;
 
@@ -13,31 +13,31 @@ const INVALID_PAYLOAD: &str = "invalid_payload";
 const INVALID_REDACTION: &str = "invalid_redaction";
 
 /// The settings of a sink that constrain one another, as they will be after a request.
-pub(super) struct PayloadSettings<'s> {
+pub(super) struct PayloadSettings {
     payload: Payload,
     order: DeliveryOrder,
     unwrap_value: bool,
-    redaction: Option<&'s Redaction>,
+    redaction: Option<Redaction>,
 }
 
-impl<'s> PayloadSettings<'s> {
+impl PayloadSettings {
     /// Returns the settings of a new sink.
-    pub(super) fn of_new(new: &'s NewSink) -> Self {
+    pub(super) fn of_new(new: &SinkSpec) -> Self {
         Self {
-            payload: new.payload.unwrap_or_default(),
-            order: new.order.unwrap_or_default(),
+            payload: new.payload.unwrap_or_default().into(),
+            order: new.order.map(DeliveryOrder::from).unwrap_or_default(),
             unwrap_value: new.unwrap_value.unwrap_or(true),
-            redaction: new.redaction.as_ref(),
+            redaction: new.redact.clone().map(Redaction::from),
         }
     }
 
     /// Returns the settings that result from an update.
-    pub(super) fn after(stored: &'s Sink, update: &'s UpdateSink) -> Self {
+    pub(super) fn after(stored: &Sink, update: &UpdateSink) -> Self {
         Self {
             payload: update.payload.or(stored.payload).unwrap_or_default(),
             order: update.order.or(stored.order).unwrap_or_default(),
             unwrap_value: update.unwrap_value.or(stored.unwrap_value).unwrap_or(false),
-            redaction: update.redaction.as_ref().or(stored.redaction.as_ref()),
+            redaction: update.redaction.as_ref().or(stored.redaction.as_ref()).cloned(),
         }
     }
 
@@ -53,7 +53,7 @@ impl<'s> PayloadSettings<'s> {
                           envelope 'plain'";
             return Err(Error::field(INVALID_PAYLOAD, "/payload", detail));
         }
-        let Some(fields) = self.redaction.filter(|fields| !fields.is_empty()) else {
+        let Some(fields) = self.redaction.as_ref().filter(|fields| !fields.is_empty()) else {
             return Ok(());
         };
         redaction::validate(fields)
@@ -68,12 +68,12 @@ impl<'s> PayloadSettings<'s> {
 
     /// Whether the sink needs a hash key.
     pub(super) fn hashes(&self) -> bool {
-        self.redaction.is_some_and(|fields| !fields.hash.is_empty())
+        self.redaction.as_ref().is_some_and(|fields| !fields.hash.is_empty())
     }
 
     /// Whether the destination may learn more about a field than under the `old` redaction.
     pub(super) fn reveals_more_than(&self, old: &Redaction) -> bool {
-        let Some(new) = self.redaction else { return !old.is_empty() };
+        let Some(new) = &self.redaction else { return !old.is_empty() };
         old.drop.iter().any(|field| !new.drop.contains(field))
             || old.hash.iter().any(|field| !new.drop.contains(field) && !new.hash.contains(field))
     }

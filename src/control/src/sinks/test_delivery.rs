@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::credentials::SinkCredentials;
 use peat_gateway_cdc::sinks::{Failure, OpenContext, SinkType};
 use peat_gateway_cdc::{attempt_log, test_event_with};
@@ -10,7 +11,8 @@ use peat_gateway_state::ids::{AppId, OrgId};
 use peat_gateway_state::query;
 use peat_gateway_state::record::{Attempt, AuditAction, Payload, SinkFilter};
 
-use super::{NewSink, Sinks, sink_id};
+use super::request::SinkRequest;
+use super::{Sinks, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply, existing_organization, org_id};
 
@@ -37,18 +39,27 @@ impl Sinks {
     /// Validates a sink as if creating it and sends it a test event, without storing it.
     ///
     /// # Errors
-    /// `not_found`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`, `invalid_redaction`,
+    /// `invalid_body`, `not_found`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`, `invalid_redaction`,
     /// `invalid_credentials`.
-    pub async fn test_new(
+    pub async fn test_spec(
         &self,
         call: &Call,
         org: &str,
-        mut new: NewSink,
+        spec: SinkSpec,
+    ) -> Result<Reply<Attempt>, Error> {
+        self.test_parsed(call, org, SinkRequest::parse(spec, SpecUsage::Create)?).await
+    }
+
+    pub(crate) async fn test_parsed(
+        &self,
+        call: &Call,
+        org: &str,
+        mut new: SinkRequest,
     ) -> Result<Reply<Attempt>, Error> {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
         let org = org_id(org)?;
         let (settings, _) = self.prepare(call, &org, &mut new).await?;
-        let events = (&new.filter, new.payload.unwrap_or_default());
+        let events = (&new.filter.unwrap_or_default(), new.spec.payload.unwrap_or_default().into());
         self.send_test(call, (&org, "new"), &settings, new.credentials, events).await
     }
 

@@ -1,5 +1,6 @@
 //! Updates a sink, after validating the settings that result from the update.
 
+use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_cdc::sinks::credentials::{SecretText, SinkCredentials};
 use peat_gateway_state::Command;
@@ -9,7 +10,8 @@ use peat_gateway_state::outcome::code;
 use super::encryption::{StoredSink, authorize_destination, checked_type};
 use super::ownership::require_own;
 use super::payload::{PayloadSettings, needs_state};
-use super::{SinkChanges, Sinks, WrittenSink, checked_name, sink, sink_id};
+use super::request::SinkRequest;
+use super::{Sinks, WrittenSink, checked_name, sink, sink_id};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Kind, Reply, org_id};
 
@@ -17,23 +19,34 @@ impl Sinks {
     /// Updates, pauses or resumes a sink.
     ///
     /// # Errors
-    /// `not_found`, `precondition_failed`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`,
+    /// `invalid_body`, `not_found`, `precondition_failed`, `invalid_sink_type`, `invalid_filter`, `invalid_payload`,
     /// `invalid_redaction`, `invalid_credentials`; `record_version_conflict` if another request changed the sink
     /// concurrently; `credentials_required` if the sink moves to another server.
-    pub async fn update(
+    pub async fn update_from_spec(
         &self,
         call: &Call,
-        org: &str,
-        sink_text: &str,
+        (org, sink): (&str, &str),
         expected_revision: Option<u64>,
-        mut changes: SinkChanges,
+        changes: SinkSpec,
+    ) -> Result<Reply<WrittenSink>, Error> {
+        let changes = SinkRequest::parse(changes, SpecUsage::Update)?;
+        self.update_parsed(call, (org, sink), expected_revision, changes).await
+    }
+
+    pub(crate) async fn update_parsed(
+        &self,
+        call: &Call,
+        (org, sink_text): (&str, &str),
+        expected_revision: Option<u64>,
+        mut changes: SinkRequest,
     ) -> Result<Reply<WrittenSink>, Error> {
         authorize(&call.caller, Operation::UpdateSink, Resource::Organization(org))?;
         let (org_id, sink_id) = (org_id(org)?, sink_id(sink_text)?);
-        let mut is_constrained = changes.payload.is_some()
-            || changes.redaction.is_some()
-            || changes.order.is_some()
-            || changes.unwrap_value.is_some();
+        let spec = changes.spec;
+        let mut is_constrained = spec.payload.is_some()
+            || spec.redact.is_some()
+            || spec.order.is_some()
+            || spec.unwrap_value.is_some();
         // If the sink no longer exists, `apply` rejects the request or, for a retry, returns the earlier result.
         let stored =
             match is_constrained || changes.sink_type.is_some() || changes.credentials.is_some() {
@@ -57,16 +70,16 @@ impl Sinks {
             org_id: org_id.clone(),
             sink_id: sink_id.clone(),
             expected_revision,
-            enabled: changes.enabled,
+            enabled: spec.enabled,
             sink_type: settings.as_ref().map(SinkType::stored),
             filter: changes.filter,
             credentials: None,
-            order: changes.order,
-            attempts_max: changes.attempts_max,
-            name: checked_name(changes.name)?,
-            unwrap_value: changes.unwrap_value,
-            payload: changes.payload,
-            redaction: changes.redaction,
+            order: spec.order.map(Into::into),
+            attempts_max: spec.attempts_max,
+            name: checked_name(spec.name)?,
+            unwrap_value: spec.unwrap_value,
+            payload: spec.payload.map(Into::into),
+            redaction: spec.redact.map(Into::into),
         };
         if let Some(filter) = &command.filter {
             self.check_filter(call, &org_id, Some(&sink_id), filter).await?;

@@ -1,39 +1,53 @@
 //! Validates a sink without storing it or contacting its destination.
 
+use peat_gateway_api_types::{SinkSpec, SpecUsage};
 use peat_gateway_cdc::sinks::SinkType;
 use peat_gateway_state::outcome::code;
 
 use super::encryption::{check_basic_auth, complete_with_hash_key, invalid_field};
 use super::filter::check_collections;
 use super::payload::PayloadSettings;
-use super::{NewSink, Sinks, checked_name};
+use super::request::SinkRequest;
+use super::{Sinks, checked_name};
 use crate::access::{Operation, Resource, authorize};
 use crate::{Call, Error, Reply};
 
 impl Sinks {
-    /// Runs the checks of [`Sinks::create`] that don't depend on other records, and returns the normalized settings.
-    /// The organization and the filter's formations need not exist. `keep_destination` skips the settings and
-    /// the credentials.
+    /// Runs the checks of [`Sinks::create_from_spec`] that don't depend on other records, and returns the normalized
+    /// settings. The organization and the filter's formations need not exist. `keep_destination` skips the settings
+    /// and the credentials.
     ///
     /// # Errors
-    /// `invalid_sink_type`, `invalid_name`, `invalid_filter`, `invalid_payload`, `invalid_redaction`,
+    /// `invalid_body`, `invalid_sink_type`, `invalid_name`, `invalid_filter`, `invalid_payload`, `invalid_redaction`,
     /// `invalid_credentials`.
-    pub fn validate(
+    pub fn validate_spec(
         &self,
         call: &Call,
         org: &str,
-        mut new: NewSink,
+        spec: SinkSpec,
+        keep_destination: bool,
+    ) -> Result<Reply<SinkType>, Error> {
+        let new = SinkRequest::parse(spec, SpecUsage::Create)?;
+        self.validate_parsed(call, org, new, keep_destination)
+    }
+
+    pub(crate) fn validate_parsed(
+        &self,
+        call: &Call,
+        org: &str,
+        mut new: SinkRequest,
         keep_destination: bool,
     ) -> Result<Reply<SinkType>, Error> {
         authorize(&call.caller, Operation::CreateSink, Resource::Organization(org))?;
-        checked_name(new.name.take())?;
-        check_collections(&new.filter)?;
-        let pointer = format!("/sink_type/{}", new.sink_type.name());
+        checked_name(new.spec.name.take())?;
+        check_collections(new.filter.get_or_insert_default())?;
+        let given = new.take_destination();
+        let pointer = format!("/sink_type/{}", given.name());
         let reject = |invalid| invalid_field(code::INVALID_SINK_TYPE, &pointer, invalid);
-        let mut settings = SinkType::read(&new.sink_type).map_err(reject)?;
+        let mut settings = SinkType::read(&given).map_err(reject)?;
         let mut credentials = new.credentials.take();
         settings.kind_mut().normalize(&mut credentials);
-        let payload = PayloadSettings::of_new(&new);
+        let payload = PayloadSettings::of_new(&new.spec);
         payload.check(&settings)?;
         if !keep_destination {
             settings.check(&self.sink_settings).map_err(reject)?;

@@ -1,5 +1,8 @@
 //! Diffs an organization, formation or sink between two views.
 
+use std::collections::BTreeSet;
+
+use peat_gateway_api_types::{FormationSpec, SinkSpec, Spec, SpecUsage};
 use peat_gateway_state::ids::AppId;
 use peat_gateway_state::query::record;
 use peat_gateway_state::record::{
@@ -13,8 +16,8 @@ use super::ChangedPath;
 trait EditableRecord: PartialEq {
     fn version(&self) -> (u64, Option<&LastChange>);
 
-    /// Returns each field's name in the API, and whether the field differs.
-    fn differences(&self, old: &Self) -> Vec<(&'static str, bool)>;
+    /// Returns the API's names of the fields that differ.
+    fn differences(&self, old: &Self) -> Vec<String>;
 }
 
 /// Returns the details of a row's change, without the path; `None` if clients would see no
@@ -66,10 +69,7 @@ fn change<T: EditableRecord>(old: Option<T>, new: Option<T>) -> Option<ChangedPa
     Some(ChangedPath {
         revision: is_edit.then_some(revision),
         by: changed.filter(|_| is_edit).map(|changed| changed.by.clone()),
-        fields: differences
-            .filter(|(_, differs)| *differs)
-            .map(|(name, _)| name.to_owned())
-            .collect(),
+        fields: differences.collect(),
         ..ChangedPath::default()
     })
 }
@@ -79,11 +79,11 @@ impl EditableRecord for Organization {
         (self.revision, self.changed.as_ref())
     }
 
-    fn differences(&self, old: &Self) -> Vec<(&'static str, bool)> {
-        vec![
+    fn differences(&self, old: &Self) -> Vec<String> {
+        flagged([
             ("display_name", self.display_name != old.display_name),
             ("quotas", self.quotas != old.quotas),
-        ]
+        ])
     }
 }
 
@@ -92,14 +92,9 @@ impl EditableRecord for Formation {
         (self.revision, self.changed.as_ref())
     }
 
-    fn differences(&self, old: &Self) -> Vec<(&'static str, bool)> {
-        vec![
-            ("enrollment_policy", self.enrollment_policy != old.enrollment_policy),
-            ("status", self.status != old.status),
-            ("static_peers", self.static_peers != old.static_peers),
-            ("enrollment", self.enrollment_settings() != old.enrollment_settings()),
-            ("documents", self.documents != old.documents),
-        ]
+    fn differences(&self, old: &Self) -> Vec<String> {
+        let others = flagged([("documents", self.documents != old.documents)]);
+        [settings::<FormationSpec>(old.into(), self.into()), others].concat()
     }
 }
 
@@ -108,18 +103,22 @@ impl EditableRecord for Sink {
         (self.revision, self.changed.as_ref())
     }
 
-    fn differences(&self, old: &Self) -> Vec<(&'static str, bool)> {
-        vec![
-            ("name", self.name != old.name),
+    fn differences(&self, old: &Self) -> Vec<String> {
+        let others = flagged([
             ("sink_type", self.sink_type != old.sink_type),
-            ("filter", self.filter != old.filter),
-            ("order", self.order.unwrap_or_default() != old.order.unwrap_or_default()),
-            ("attempts_max", self.attempts_max != old.attempts_max),
-            ("unwrap_value", self.unwrap_value != old.unwrap_value),
-            ("payload", self.payload.unwrap_or_default() != old.payload.unwrap_or_default()),
-            ("redact", self.redaction != old.redaction),
-            ("enabled", self.enabled != old.enabled),
             ("credentials", self.credentials_set_at != old.credentials_set_at),
-        ]
+        ]);
+        [settings::<SinkSpec>(old.into(), self.into()), others].concat()
     }
+}
+
+/// Returns the names of the settings that differ.
+fn settings<S: Spec>(old: S, new: S) -> Vec<String> {
+    let [old, new] = [old, new].map(|spec| spec.fields_for(SpecUsage::Response));
+    let names: BTreeSet<_> = old.keys().chain(new.keys()).collect();
+    names.into_iter().filter(|name| old.get(*name) != new.get(*name)).cloned().collect()
+}
+
+fn flagged<const N: usize>(fields: [(&str, bool); N]) -> Vec<String> {
+    fields.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name.to_owned()).collect()
 }

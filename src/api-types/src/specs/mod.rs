@@ -1,0 +1,148 @@
+//! The settings of sinks and formations, each as one type that requests, responses, the service layer and the files
+//! of `peat-gateway apply` share. Unlike the released request and response types, a spec can gain fields.
+//!
+//! Every field of a spec is optional. [`Spec::RULES`] lists the few that are required or not allowed in some usage.
+
+mod formation;
+mod sink;
+
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+use thiserror::Error;
+use utoipa::ToSchema;
+
+pub use formation::{FormationResource, FormationSpec};
+pub use sink::{SinkResource, SinkSpec, SinkValidation};
+
+/// What a spec describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SpecUsage {
+    /// A new resource. An omitted field gets its default.
+    Create,
+    /// Changes to a resource. An omitted field keeps its value.
+    Update,
+    /// A resource in a file of `peat-gateway apply`.
+    File,
+    /// A stored resource.
+    Response,
+}
+
+/// The usages in which a field of a spec may or must be set. A field without a rule is optional in all of them.
+pub struct FieldRule<S> {
+    name: &'static str,
+    is_set: fn(&S) -> bool,
+    allowed: &'static [SpecUsage],
+    required: &'static [SpecUsage],
+}
+
+/// A field of a spec that is missing or not allowed.
+#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+#[error("{}", self.describe())]
+pub struct MisplacedField {
+    field: &'static str,
+    usage: SpecUsage,
+    is_missing: bool,
+}
+
+impl MisplacedField {
+    /// Returns the field's name.
+    pub fn field(&self) -> &'static str {
+        self.field
+    }
+
+    fn describe(&self) -> String {
+        let field = self.field;
+        match self.usage {
+            _ if self.is_missing => format!("missing field `{field}`"),
+            SpecUsage::Create => format!("`{field}` can't be set on a new resource; remove it"),
+            SpecUsage::Update => format!("`{field}` can't be set by an update; remove it"),
+            SpecUsage::File | SpecUsage::Response => {
+                format!("`{field}` is only valid in an API request; remove it")
+            }
+        }
+    }
+}
+
+/// The settings of one kind of resource.
+pub trait Spec: Serialize + ToSchema + Sized + 'static {
+    /// The fields that are required or not allowed in some usage.
+    const RULES: &'static [FieldRule<Self>];
+
+    /// Sets omitted fields to their defaults, and removes those whose value means "none", so that equivalent specs
+    /// are equal as JSON.
+    fn normalize(&mut self);
+
+    /// Returns, for each field that [`Spec::normalize`] may leave unset, the value that resets it in an update.
+    fn resets() -> Self;
+
+    /// Checks that the spec has the fields that a usage requires, and none that it doesn't allow.
+    ///
+    /// # Errors
+    /// The first field that is missing or not allowed.
+    fn check(&self, usage: SpecUsage) -> Result<(), MisplacedField> {
+        Self::RULES.iter().try_for_each(|rule| {
+            let is_set = (rule.is_set)(self);
+            let is_valid = match is_set {
+                true => rule.allowed.contains(&usage),
+                false => !rule.required.contains(&usage),
+            };
+            let misplaced = MisplacedField { field: rule.name, usage, is_missing: !is_set };
+            if is_valid { Ok(()) } else { Err(misplaced) }
+        })
+    }
+
+    /// Returns the JSON Schema of the spec in one usage.
+    fn schema_for(usage: SpecUsage) -> Value {
+        let mut schema = json!(Self::schema());
+        let required = Self::RULES.iter().filter(|rule| rule.required.contains(&usage));
+        schema["required"] = required.clone().map(|rule| rule.name).collect();
+        for rule in required {
+            forbid_null(&mut schema["properties"][rule.name]);
+        }
+        if let Some(properties) = schema["properties"].as_object_mut() {
+            retain_allowed::<Self>(properties, usage);
+        }
+        schema
+    }
+
+    /// Returns the fields that are set and that a usage allows, as JSON.
+    fn fields_for(&self, usage: SpecUsage) -> Map<String, Value> {
+        let Value::Object(mut fields) = json!(self) else { return Map::new() };
+        fields.retain(|_, value| !value.is_null());
+        retain_allowed::<Self>(&mut fields, usage);
+        fields
+    }
+}
+
+/// Turns the schema of an `Option` into that of its value.
+fn forbid_null(field: &mut Value) {
+    if let Some(value) = field.pointer_mut("/oneOf/0") {
+        *field = value.take();
+    } else if let Some(value) = field.pointer_mut("/type/0") {
+        field["type"] = value.take();
+    }
+}
+
+fn retain_allowed<S: Spec>(fields: &mut Map<String, Value>, usage: SpecUsage) {
+    for rule in S::RULES.iter().filter(|rule| !rule.allowed.contains(&usage)) {
+        fields.remove(rule.name);
+    }
+}
+
+/// Builds [`Spec::RULES`] from lines of `field: [usages that allow it], required: [usages that require it];`.
+macro_rules! rules {
+    ($($field:ident: [$($allowed:ident),*] $(, required: [$($required:ident),*])?;)*) => {
+        &[$(FieldRule {
+            name: stringify!($field),
+            is_set: |spec: &Self| spec.$field.is_some(),
+            allowed: &[$(super::SpecUsage::$allowed),*],
+            required: &[$($(super::SpecUsage::$required),*)?],
+        }),*]
+    };
+}
+
+use rules;
+
+#[cfg(test)]
+mod tests;
