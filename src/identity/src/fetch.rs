@@ -1,5 +1,6 @@
 //! Requests to a provider's servers, with a timeout and a size limit, and only to allowed URLs.
 
+use std::error::Error as _;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,10 +24,12 @@ pub type Guard = fn(&Url) -> Result<(), String>;
 pub struct Fetcher {
     client: Client,
     guard: Arc<UrlCheck>,
+    is_denial: ErrorCheck,
     is_for_probes: bool,
 }
 
 type UrlCheck = dyn Fn(&Url) -> Result<(), String> + Send + Sync;
+type ErrorCheck = fn(&(dyn std::error::Error + 'static)) -> bool;
 
 impl fmt::Debug for Fetcher {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -41,7 +44,14 @@ impl Fetcher {
         client: Client,
         guard: impl Fn(&Url) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
-        Self { client, guard: Arc::new(guard), is_for_probes: false }
+        Self { client, guard: Arc::new(guard), is_denial: |_| false, is_for_probes: false }
+    }
+
+    /// Recognizes the errors with which the client's resolver denies a host. They arrive as causes of a connection
+    /// error, and would otherwise be mistaken for an outage.
+    #[must_use]
+    pub fn with_denials(self, is_denial: fn(&(dyn std::error::Error + 'static)) -> bool) -> Self {
+        Self { is_denial, ..self }
     }
 
     /// Marks this fetcher's GET requests as health probes.
@@ -87,7 +97,7 @@ impl Fetcher {
         let url = request.url().clone();
         let failed = |error: reqwest::Error| match error.is_timeout() {
             true => timed_out(&url, timeout),
-            false => not_reached(&url, &error),
+            false => self.not_reached(&url, &error),
         };
         let mut response = self.client.execute(request).await.map_err(failed)?;
         let mut body = Vec::new();
@@ -114,23 +124,27 @@ impl Fetcher {
         (self.guard)(request.url()).map_err(Error::Misconfigured)?;
         let url = request.url().clone();
         let response = tokio::time::timeout(timeout, self.client.execute(request)).await;
-        response.map_err(|_| timed_out(&url, timeout))?.map_err(|error| not_reached(&url, &error))
+        response
+            .map_err(|_| timed_out(&url, timeout))?
+            .map_err(|error| self.not_reached(&url, &error))
+    }
+
+    fn not_reached(&self, url: &Url, error: &reqwest::Error) -> Failure {
+        let unavailable = Error::Unavailable(format!("failed to reach {url}: {}", cause(error)));
+        let mut causes = std::iter::successors(error.source(), |&cause| cause.source());
+        match tls_error(error) {
+            // The gateway's verifier returns `General` if it has no CA certificates.
+            Some(rustls::Error::InvalidCertificate(_) | rustls::Error::General(_)) => {
+                Failure::new(Cause::Untrusted, unavailable)
+            }
+            _ if causes.any(self.is_denial) => Failure::new(Cause::Misconfigured, unavailable),
+            _ => unavailable.into(),
+        }
     }
 }
 
 fn timed_out(url: &Url, timeout: Duration) -> Failure {
     Error::Unavailable(format!("{url} did not respond within {} s", timeout.as_secs())).into()
-}
-
-fn not_reached(url: &Url, error: &reqwest::Error) -> Failure {
-    let unavailable = Error::Unavailable(format!("failed to reach {url}: {}", cause(error)));
-    match tls_error(error) {
-        // The gateway's verifier returns `General` if it has no CA certificates.
-        Some(rustls::Error::InvalidCertificate(_) | rustls::Error::General(_)) => {
-            Failure::new(Cause::Untrusted, unavailable)
-        }
-        _ => unavailable.into(),
-    }
 }
 
 fn tls_error<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e rustls::Error> {

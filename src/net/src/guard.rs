@@ -44,7 +44,6 @@ enum Scope {
 }
 
 /// The policy doesn't allow a destination. The messages omit resolved addresses, which would map the internal network.
-/// Each names `PEAT_OUTBOUND_ALLOW`, by which revocation checks tell a denial from an outage.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
     /// The platform's list doesn't cover the destination.

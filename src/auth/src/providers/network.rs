@@ -6,7 +6,7 @@ use peat_gateway_config::{Environment, Process};
 use peat_gateway_identity::Fetcher;
 use peat_gateway_identity::probe::{self, Cause, Failure};
 use peat_gateway_net as net;
-use peat_gateway_net::guard::{Fallback, Guard};
+use peat_gateway_net::guard::{Fallback, Guard, ResolveError};
 use peat_gateway_state::ids::ScopedId;
 use peat_gateway_state::record::Provider;
 use reqwest::Url;
@@ -81,7 +81,9 @@ impl Settings {
                 Url::parse(url).map_err(|error| error.to_string()).and_then(|url| check(&url));
             allowed.map_err(|why| invalid(field, &format!("can't be used: {why}")))?;
         }
-        Ok(Fetcher::new(client.build().map_err(Error::internal)?, check))
+        let fetcher = Fetcher::new(client.build().map_err(Error::internal)?, check);
+        Ok(fetcher
+            .with_denials(|error| matches!(error.downcast_ref(), Some(ResolveError::Denied(_)))))
     }
 }
 
@@ -96,5 +98,25 @@ fn entered_urls(protocol: &Protocol) -> Vec<(&'static str, &String)> {
             let lists = settings.crl_urls.iter().map(|url| ("crl_urls", url));
             lists.chain(settings.ocsp_url.iter().map(|url| ("ocsp_url", url))).collect()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use peat_gateway_identity::saml;
+    use peat_gateway_state::ids::OrgId;
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_name_that_resolves_to_a_denied_address_is_misconfigured() {
+        let name = ScopedId::new(Some(OrgId::parse("acme").unwrap()), "sso").unwrap();
+        let saml: saml::Settings =
+            serde_json::from_value(json!({"metadata_url": "https://localhost/"})).unwrap();
+        let fetcher = Settings::default().fetcher(&name, &Protocol::Saml(saml.clone())).unwrap();
+        let failure = probe::check_saml(&saml, fetcher).await.unwrap_err();
+        assert_eq!(failure.cause, Cause::Misconfigured, "{failure}");
+        assert!(failure.to_string().contains("no public address"), "{failure}");
     }
 }

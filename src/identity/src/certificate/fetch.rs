@@ -7,7 +7,8 @@ use reqwest::{Response, StatusCode, Url};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use crate::{Error, Fetcher};
+use crate::Fetcher;
+use crate::probe::{Cause, Failure};
 
 /// A responder that exceeds this timeout is treated as unreachable.
 const OCSP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -41,12 +42,9 @@ impl From<&str> for SourceError {
     }
 }
 
-impl From<Error> for SourceError {
-    fn from(error: Error) -> Self {
-        let text = error.to_string();
-        // The outbound policy denies a host name while it is resolved, so the denial arrives as a connection error.
-        let is_denied = text.contains("PEAT_OUTBOUND_ALLOW");
-        Self { is_outage: matches!(error, Error::Unavailable(_)) && !is_denied, text }
+impl From<Failure> for SourceError {
+    fn from(Failure { cause, error }: Failure) -> Self {
+        Self { text: error.to_string(), is_outage: cause != Cause::Misconfigured }
     }
 }
 
@@ -63,7 +61,7 @@ pub(super) async fn ocsp(
 ) -> Result<Vec<u8>, SourceError> {
     let request = fetcher.post(url).header(CONTENT_TYPE, "application/ocsp-request");
     let request = request.body(der).timeout(OCSP_TIMEOUT);
-    let (status, body) = Box::pin(fetcher.send(request, OCSP_BYTES_MAX)).await?;
+    let (status, body) = Box::pin(fetcher.fetch(request, OCSP_BYTES_MAX)).await?;
     check_status(status).map(|()| body)
 }
 
@@ -75,8 +73,7 @@ pub(super) async fn list(
     chunks: mpsc::Sender<Vec<u8>>,
     progress: impl Fn(u64),
 ) -> Result<(), SourceError> {
-    let response = fetcher.open(fetcher.get(url), LIST_RESPONSE_TIMEOUT).await;
-    let mut response = response.map_err(|failure| failure.error)?;
+    let mut response = fetcher.open(fetcher.get(url), LIST_RESPONSE_TIMEOUT).await?;
     check_status(response.status())?;
     let version =
         [ETAG, LAST_MODIFIED].iter().find_map(|name| response.headers().get(name).cloned());
