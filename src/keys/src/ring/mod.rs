@@ -10,21 +10,22 @@
 //! cluster, rather than the configuration, therefore selects the active encryption key: it is the key that
 //! the key check is encrypted with.
 
+mod data_keys;
+mod legacy;
+mod rotation;
+
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use peat_gateway_host::problems::{Problem, ProblemKind};
 use prometheus::Registry;
-use sha2::{Digest, Sha256};
-use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use super::cache::{DATA_KEY_AGE_MAX, DataKey, DataKeys, Id};
-use super::envelope::{Envelope, EnvelopeV1, Fault, NONCE_BYTES, Wrapped};
+use super::cache::{DATA_KEY_AGE_MAX, DataKeys};
+use super::envelope::{Envelope, NONCE_BYTES, Wrapped};
 use super::guard::{Guard, Metrics};
-use super::key::{Key, PLAINTEXT, Provider, name_of, provider_name};
+use super::key::{Key, PLAINTEXT, Provider, name_of};
 #[cfg(feature = "aws-kms")]
 use super::kms::KmsKey;
 use super::local::{Kek, Local};
@@ -191,18 +192,6 @@ impl Keyring {
         self.seal_under(self.named(name)?, binding, secret).await
     }
 
-    /// Requests a new version of a key from its provider.
-    ///
-    /// # Errors
-    /// `Unavailable` if the provider is unreachable or doesn't create a new version.
-    pub async fn rotate(&self, name: &str) -> Result<(), KeyError> {
-        self.named(name)?.rotate().await.map_err(|error| match error {
-            ProviderError::Unavailable(reason)
-            | ProviderError::Refused(reason)
-            | ProviderError::Denied(reason) => KeyError::Unavailable(reason),
-        })
-    }
-
     /// Decrypts a secret.
     ///
     /// # Errors
@@ -222,135 +211,12 @@ impl Keyring {
             .map_err(|fault| decrypt_error(binding, fault.to_string()))
     }
 
-    /// Rewraps a secret with the latest version of the active key. Returns `None` if the secret already uses
-    /// that version.
-    ///
-    /// The secret is decrypted first, and the new wrap is verified by unwrapping it. As a result, an
-    /// unreadable secret is never rewrapped, and a readable secret stays readable.
-    ///
-    /// # Errors
-    /// See [`KeyError`].
-    pub async fn rewrap(
-        &self,
-        binding: &Binding<'_>,
-        envelope: &[u8],
-    ) -> Result<Option<Vec<u8>>, KeyError> {
-        let to = self.sealing();
-        if matches!(to.provider, Provider::Plaintext) || plaintext::is_plaintext(envelope) {
-            if sealed_with(envelope).as_ref() == Some(&to.name) {
-                return Ok(None);
-            }
-            let secret = self.open(binding, envelope).await?;
-            return self.seal_under(to, binding, &secret).await.map(Some);
-        }
-        let (from, parsed) = self.parse(binding, envelope)?;
-        if from.name == to.name && to.is_newest(parsed.wrapped_key) {
-            return Ok(None);
-        }
-        let data_key = self.data_key(from, binding, &parsed, DATA_KEY_AGE_MAX).await?;
-        parsed
-            .decrypt(&data_key, &binding.bytes())
-            .map_err(|fault| decrypt_error(binding, fault.to_string()))?;
-        let error = |error| self.key_error(binding, error);
-        let wrapped_key = to.wrap(binding, &data_key).await.map_err(error)?;
-        let rewrapped = Envelope {
-            provider: to.provider().1,
-            key_id: to.id().as_bytes(),
-            wrapped_key: &wrapped_key,
-            ..parsed
-        };
-        let again = to.unwrap(binding, &rewrapped).await.map_err(error)?;
-        if !bool::from(again.as_slice().ct_eq(data_key.as_slice())) {
-            return Err(decrypt_error(binding, Fault::Commitment.to_string()));
-        }
-        self.keep(to, binding, &wrapped_key, again);
-        Ok(Some(rewrapped.encode()))
-    }
-
-    /// Caches an envelope's data key and refreshes it at half its maximum age, so that decrypting the
-    /// envelope never waits for the provider.
-    ///
-    /// # Errors
-    /// See [`KeyError`].
-    pub async fn keep_warm(&self, binding: &Binding<'_>, envelope: &[u8]) -> Result<(), KeyError> {
-        if plaintext::is_plaintext(envelope) {
-            return Ok(());
-        }
-        let (key, parsed) = self.parse(binding, envelope)?;
-        if key.guard.is_some() {
-            self.data_key(key, binding, &parsed, DATA_KEY_AGE_MAX / 2).await?;
-        }
-        Ok(())
-    }
-
-    /// Has the provider unwrap an envelope's data key, bypassing the cache.
-    ///
-    /// # Errors
-    /// See [`KeyError`].
-    pub(super) async fn probe(
-        &self,
-        binding: &Binding<'_>,
-        envelope: &[u8],
-    ) -> Result<(), KeyError> {
-        self.0.data_keys.forget_old();
-        if plaintext::is_plaintext(envelope) {
-            return Ok(());
-        }
-        let (key, parsed) = self.parse(binding, envelope)?;
-        let opened = key.unwrap(binding, &parsed).await;
-        let data_key = opened.map_err(|error| self.key_error(binding, error))?;
-        self.keep(key, binding, parsed.wrapped_key, data_key);
-        Ok(())
-    }
-
     /// Keeps this node logged in to all providers, so that an idle session doesn't expire. Login failures
     /// are reported by [`Keyring::problems`].
     pub(super) async fn stay_logged_in(&self) {
         for key in &self.0.keys {
             drop(key.stay_logged_in().await);
         }
-    }
-
-    /// Decrypts a version 1 envelope, as written by the earlier single-node gateway.
-    ///
-    /// These envelopes have no binding, so this must only be called during an import, on data that an
-    /// operator exported from that gateway's store. `record` is used only in error messages.
-    /// [`Keyring::open`] never falls back to this format.
-    ///
-    /// # Errors
-    /// `Refused` for anything other than a version 1 envelope encrypted with one of this keyring's keys.
-    /// `Unavailable` if its provider is unreachable.
-    pub async fn open_v1(
-        &self,
-        record: &str,
-        envelope: &[u8],
-    ) -> Result<Zeroizing<Vec<u8>>, KeyError> {
-        let (kind, record) = ("version 1 secret", record.to_owned());
-        let decrypt_error = |reason| KeyError::Refused { kind, record: record.clone(), reason };
-        let parsed =
-            EnvelopeV1::parse(envelope).map_err(|fault| decrypt_error(fault.to_string()))?;
-        let provider = parsed.provider();
-        let mut failure = decrypt_error(format!(
-            "this node has no key for the provider that encrypted it: {}",
-            provider_name(provider)
-        ));
-        for key in self.0.keys.iter().filter(|key| key.provider().1 == provider) {
-            // A version 1 envelope doesn't identify its key, so try them all.
-            match key.unwrap_v1(parsed.wrapped_key).await {
-                Ok(data_key) => {
-                    return parsed
-                        .decrypt(&data_key)
-                        .map_err(|fault| decrypt_error(fault.to_string()));
-                }
-                Err(ProviderError::Unavailable(reason) | ProviderError::Denied(reason)) => {
-                    failure = KeyError::Unavailable(reason);
-                }
-                // An unavailable provider may have the right key, so keep its error.
-                Err(ProviderError::Refused(_)) if matches!(failure, KeyError::Unavailable(_)) => {}
-                Err(ProviderError::Refused(reason)) => failure = decrypt_error(reason),
-            }
-        }
-        Err(failure)
     }
 
     fn sealing(&self) -> &Key {
@@ -414,44 +280,6 @@ impl Keyring {
         })
     }
 
-    /// Returns an envelope's data key from the cache, or from the provider on a miss. While the provider is
-    /// unavailable, an expired cache entry is used.
-    async fn data_key(
-        &self,
-        key: &Key,
-        binding: &Binding<'_>,
-        envelope: &Envelope<'_>,
-        age_max: Duration,
-    ) -> Result<DataKey, KeyError> {
-        let Ring { data_keys, metrics, .. } = self.0.as_ref();
-        let remote = key.guard.is_some();
-        let id = id(key, binding, envelope.wrapped_key);
-        if let Some(data_key) = remote.then(|| data_keys.get(&id, age_max)).flatten() {
-            metrics.data_keys_used.inc();
-            return Ok(data_key);
-        }
-        match key.unwrap(binding, envelope).await {
-            Ok(data_key) => {
-                self.keep(key, binding, envelope.wrapped_key, data_key.clone());
-                Ok(data_key)
-            }
-            Err(error) => {
-                if let Some(data_key) = data_keys.fallback(&error, &id) {
-                    metrics.data_keys_used.inc();
-                    return Ok(data_key);
-                }
-                Err(self.key_error(binding, error))
-            }
-        }
-    }
-
-    /// Caches a data key if its provider is remote.
-    fn keep(&self, key: &Key, binding: &Binding<'_>, wrapped_key: &[u8], data_key: DataKey) {
-        if key.guard.is_some() {
-            self.0.data_keys.keep(id(key, binding, wrapped_key), data_key);
-        }
-    }
-
     fn key_error(&self, binding: &Binding<'_>, error: ProviderError) -> KeyError {
         match error {
             ProviderError::Unavailable(reason) | ProviderError::Denied(reason) => {
@@ -484,15 +312,6 @@ pub fn sealed_with(envelope: &[u8]) -> Option<String> {
 
 fn decrypt_error(binding: &Binding<'_>, reason: String) -> KeyError {
     KeyError::Refused { kind: binding.kind.name(), record: binding.record.to_owned(), reason }
-}
-
-fn id(key: &Key, binding: &Binding<'_>, wrapped_key: &[u8]) -> Id {
-    let mut hasher = Sha256::new();
-    for part in [key.name.as_bytes(), &binding.bytes(), wrapped_key] {
-        hasher.update((part.len() as u64).to_be_bytes());
-        hasher.update(part);
-    }
-    hasher.finalize().into()
 }
 
 impl fmt::Debug for Keyring {
