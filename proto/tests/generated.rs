@@ -26,10 +26,12 @@ fn generated_code_is_fresh() {
         let entry = entry.expect("generated file");
         let new = std::fs::read_to_string(entry.path()).expect("generated text");
         let place = checked_in.join(entry.file_name());
-        if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(&place, &new).expect("write generated code");
-        }
         let old = std::fs::read_to_string(&place).unwrap_or_default();
+        // Writing an unchanged file would make Cargo recompile the workspace.
+        if old != new && std::env::var_os("UPDATE").is_some() {
+            std::fs::write(&place, &new).expect("write generated code");
+            continue;
+        }
         assert!(
             old == new,
             "{} is stale: run `UPDATE=1 cargo test --workspace --test generated`",
